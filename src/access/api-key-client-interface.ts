@@ -17,7 +17,7 @@ export interface RoleApiKeyClient {
    * `outcome-unknown`.
    */
   issue(
-    ask: () => Promise<ApiKeyRequest>,
+    buildRequest: () => Promise<ApiKeyRequest>,
     options: { readonly wrap?: number | undefined; readonly once?: string | undefined },
   ): Promise<ApiKeyIssueResult>;
   /**
@@ -34,5 +34,5 @@ export interface RoleApiKeyClient {
   /** Returns the `--login` value for a key stored in `file`. */
   login(file: string, wrapped: boolean): string;
   /** Explains why keys expire earlier than requested, and how to raise the limit. */
-  limit(wanted: number): string;
+  limit(requestedTtl: number): string;
 }

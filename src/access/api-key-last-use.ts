@@ -31,14 +31,14 @@ const KEY_METHODS = new Set(['approle', 'cert']);
 export async function readApiKeyUsage(inputs: readonly AuditLogInput[], signal?: AbortSignal): Promise<ApiKeyUsage> {
   const lastUses = new Map<string, ApiKeyLastUse>();
   // Only the response to a login names the key.
-  const unanswered = new Set<string>();
+  const pendingLogins = new Set<string>();
   const logs = await readAuditLogs(
     inputs,
     ({ entry, at }) => {
       if (!isLoginRequest(entry)) return;
       const { id: request = '', mount_type: method = '' } = entry.request;
-      if (entry.type === 'response') unanswered.delete(request);
-      else if (KEY_METHODS.has(method) && !isRefusedRequest(entry)) unanswered.add(request);
+      if (entry.type === 'response') pendingLogins.delete(request);
+      else if (KEY_METHODS.has(method) && !isRefusedRequest(entry)) pendingLogins.add(request);
       if (entry.type !== 'response' || isRefusedRequest(entry)) return;
       // A client certificate's id is its serial number.
       const id = entry.auth?.metadata?.['key'] ?? entry.auth?.metadata?.['serial_number'];
@@ -49,8 +49,8 @@ export async function readApiKeyUsage(inputs: readonly AuditLogInput[], signal?:
   );
   const gaps = logs.flatMap(describeAuditLogGaps);
   if (logs.length > 0 && !logs.some(hasAuditEntries)) gaps.push('the logs have no audit entry');
-  if (unanswered.size > 0)
-    gaps.push(`${formatCount(unanswered.size, 'login has', 'logins have')} no response in the logs`);
+  if (pendingLogins.size > 0)
+    gaps.push(`${formatCount(pendingLogins.size, 'login has', 'logins have')} no response in the logs`);
   return { lastUses, logs, gaps };
 }
 

@@ -55,28 +55,30 @@ export interface SupportedVaultFeatures {
 /** Builds a setup file's auth roles, policies and related resources, in write order. */
 export function buildAuthRoleAndPolicyResources(
   { setup, files }: LoadedAccessSetupFile,
-  abilities: SupportedVaultFeatures,
+  features: SupportedVaultFeatures,
 ): readonly VaultResource[] {
-  const { roles, 'check-and-set': checked } = setup;
-  const refused = abilities.limitsLifetimes ? new Map<string, string>() : lifetimeParameters(setup);
-  const policy = (name: string, rules: readonly PolicyRule[], begin = ''): VaultResource =>
+  const { roles, 'check-and-set': checkAndSet } = setup;
+  const deniedParameters = features.limitsLifetimes ? new Map<string, string>() : lifetimeParameters(setup);
+  const policy = (name: string, rules: readonly PolicyRule[], header = ''): VaultResource =>
     createVaultResource(`sys/policies/acl/${name}`, {
-      policy: begin + renderPolicyHcl(rules, refused),
-      ...(abilities.checksPolicies ? { cas_required: checked.policies } : {}),
+      policy: header + renderPolicyHcl(rules, deniedParameters),
+      ...(features.checksPolicies ? { cas_required: checkAndSet.policies } : {}),
     });
-  const keyed = listRolesWithApiKeys(setup);
-  const withSecrets = keyed.filter(({ method }) => method === 'approle');
+  const rolesWithKeys = listRolesWithApiKeys(setup);
+  const appRoles = rolesWithKeys.filter(({ method }) => method === 'approle');
   // Cert roles are written later, after the PKI engines that sign their certificates.
-  const late = new Set(listCertAuthRolesWithPkiIssuer(setup).map(getAuthRolePath));
-  const logins = buildAuthResources(buildAuthRoleSpecs(setup), files).filter(({ path }) => !late.has(path));
+  const deferredPaths = new Set(listCertAuthRolesWithPkiIssuer(setup).map(getAuthRolePath));
+  const authResources = buildAuthResources(buildAuthRoleSpecs(setup), files).filter(
+    ({ path }) => !deferredPaths.has(path),
+  );
   return [
-    ...checked.stores.flatMap((mount): readonly VaultResource[] => [
+    ...checkAndSet.stores.flatMap((mount): readonly VaultResource[] => [
       { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
       createVaultResource(`${mount}/config`, { cas_required: true }),
     ]),
-    ...(withSecrets.length > 0 ? idempotencyStoreVaultResources() : []),
+    ...(appRoles.length > 0 ? idempotencyStoreVaultResources() : []),
     ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...buildRolePolicyRules(one), ...OWN_TOKEN_RULES])),
-    ...(keyed.length > 0
+    ...(rolesWithKeys.length > 0
       ? [policy(apiKeyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
       : []),
     ...setup['encryption-keys'].flatMap((key) => [
@@ -90,10 +92,10 @@ export function buildAuthRoleAndPolicyResources(
         buildTransitTokenRole(setup, key),
       ),
     ]),
-    ...logins,
-    ...[...new Set(withSecrets.map(({ mount }) => mount))].map(disableUserLockout),
+    ...authResources,
+    ...[...new Set(appRoles.map(({ mount }) => mount))].map(disableUserLockout),
     ...roles
-      .filter(({ method }) => method !== 'cert' || abilities.limitsCertificates)
+      .filter(({ method }) => method !== 'cert' || features.limitsCertificates)
       .flatMap((one) => buildRateLimitQuota(setup, one)),
     ...(setup['audit-idempotency-key']
       ? [
@@ -115,18 +117,18 @@ export const CERTIFICATE_URN_PREFIX = 'urn:quorate:';
  * Builds the PKI role that signs a role's client certificates, and the cert auth role that accepts them. The
  * certificates carry a URI SAN that no other role in the engine issues, so other roles' keys cannot pass for them.
  * Their OU names the signing engine.
- * @param authority the engine's CA certificate, PEM.
+ * @param caCertificate the engine's CA certificate, PEM.
  */
 export function buildCertAuthResources(
   setup: AccessSetupFile,
   role: CertAuthRoleWithPkiIssuer,
-  authority: string,
+  caCertificate: string,
   flavour: ServerProduct,
 ): readonly VaultResource[] {
   const path = getAuthRolePath(role);
   const ttl = role['certificate-ttl'] ?? DEFAULT_CERTIFICATE_TTL_SECONDS;
-  const mark = `${CERTIFICATE_URN_PREFIX}role:${setup.name}.${role.name}`;
-  const signing = {
+  const roleUri = `${CERTIFICATE_URN_PREFIX}role:${setup.name}.${role.name}`;
+  const signingRole = {
     issuer_ref: 'default',
     ou: [role.authority],
     allow_any_name: false,
@@ -135,17 +137,20 @@ export function buildCertAuthResources(
     enforce_hostnames: false,
     cn_validations: ['disabled'],
     allowed_user_ids: ['*'],
-    allowed_uri_sans: [mark, `${CERTIFICATE_URN_PREFIX}replaces:*`, `${CERTIFICATE_URN_PREFIX}overlap-ends:*`],
+    allowed_uri_sans: [roleUri, `${CERTIFICATE_URN_PREFIX}replaces:*`, `${CERTIFICATE_URN_PREFIX}overlap-ends:*`],
     ...{ allow_ip_sans: false, allow_localhost: false, allow_wildcard_certificates: false },
     ...{ use_csr_common_name: false, use_csr_sans: false, server_flag: false, client_flag: true },
     ...{ key_type: 'ec', key_bits: 256, ttl, max_ttl: ttl, not_after: '' },
     ...(flavour === 'openbao' ? { not_after_bound: 'ttl-limited' } : {}),
   };
-  const names = { allowed_organizational_units: [role.authority], allowed_uri_sans: [mark] };
-  const login = buildAuthResources(buildAuthRoleSpecs(setup), new Map()).filter((one) => one.path === path);
+  const certificateConstraints = { allowed_organizational_units: [role.authority], allowed_uri_sans: [roleUri] };
+  const authRoles = buildAuthResources(buildAuthRoleSpecs(setup), new Map()).filter((one) => one.path === path);
   return [
-    createVaultResource(pkiSigningRolePath(setup, role), signing),
-    ...login.map((one) => ({ ...one, data: { ...one.data, ...names, certificate: authority } })),
+    createVaultResource(pkiSigningRolePath(setup, role), signingRole),
+    ...authRoles.map((one) => ({
+      ...one,
+      data: { ...one.data, ...certificateConstraints, certificate: caCertificate },
+    })),
   ];
 }
 
@@ -166,21 +171,23 @@ const disableUserLockout = (mount: string): VaultResource =>
   createVaultResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
 
 const buildRolePolicyRules = ({ allow }: AuthRoleDefinition): readonly PolicyRule[] =>
-  Object.entries(allow).map(([path, can]) => [path, ...can] as const);
+  Object.entries(allow).map(([path, capabilities]) => [path, ...capabilities] as const);
 
 /** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
 const lifetimeParameters = (setup: AccessSetupFile): ReadonlyMap<string, string> =>
   new Map([
     ...listCertAuthRolesWithPkiIssuer(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
     ...setup.certificates.flatMap(({ mount, roles }) =>
-      roles.flatMap(({ name }) => ['issue', 'sign'].map((how) => [`${mount}/${how}/${name}`, 'not_after'] as const)),
+      roles.flatMap(({ name }) =>
+        ['issue', 'sign'].map((operation) => [`${mount}/${operation}/${name}`, 'not_after'] as const),
+      ),
     ),
   ]);
 
 /** Builds the policy rules for issuing, listing and revoking keys. */
 function buildKeyAdminRules(setup: AccessSetupFile): readonly PolicyRule[] {
-  const withSecrets = setup.roles.filter(({ method }) => method === 'approle');
-  const ofSecrets = withSecrets.flatMap(({ mount, name }): readonly PolicyRule[] => {
+  const appRoles = setup.roles.filter(({ method }) => method === 'approle');
+  const secretIdRules = appRoles.flatMap(({ mount, name }): readonly PolicyRule[] => {
     const role = `auth/${mount}/role/${name}`;
     return [
       [role, 'read'],
@@ -193,7 +200,7 @@ function buildKeyAdminRules(setup: AccessSetupFile): readonly PolicyRule[] {
       [`${role}/secret-id-accessor/destroy`, 'create', 'update'],
     ];
   });
-  return [...ofSecrets, ...(withSecrets.length > 0 ? idempotencyStorePolicyRules() : []), ...certificateRules(setup)];
+  return [...secretIdRules, ...(appRoles.length > 0 ? idempotencyStorePolicyRules() : []), ...certificateRules(setup)];
 }
 
 const certificateRules = (setup: AccessSetupFile): readonly PolicyRule[] =>
@@ -213,9 +220,9 @@ const certificateRules = (setup: AccessSetupFile): readonly PolicyRule[] =>
   });
 
 /** Builds a role's login rate limit. Each server counts separately, per client address (OpenBao 2.7.2). */
-function buildRateLimitQuota(setup: AccessSetupFile, one: AuthRoleDefinition): readonly VaultResource[] {
-  const rate = one['logins-per-minute'];
+function buildRateLimitQuota(setup: AccessSetupFile, role: AuthRoleDefinition): readonly VaultResource[] {
+  const rate = role['logins-per-minute'];
   if (rate === undefined) return [];
-  const path = `sys/quotas/rate-limit/${rolePolicyName(setup, one.name)}`;
-  return [createVaultResource(path, { path: `auth/${one.mount}/`, role: one.name, rate, interval: 60 })];
+  const path = `sys/quotas/rate-limit/${rolePolicyName(setup, role.name)}`;
+  return [createVaultResource(path, { path: `auth/${role.mount}/`, role: role.name, rate, interval: 60 })];
 }

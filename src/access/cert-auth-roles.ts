@@ -37,9 +37,9 @@ export async function planCertAuthRoles(
       const certificate = await readRoleCaCertificate(session, role, signal);
       return certificate === undefined ? undefined : buildCertAuthResources(setup, role, certificate, flavour);
     };
-    const found = await resources();
-    if (found !== undefined) {
-      changes.push(...(await diffResources(session, found, signal)));
+    const builtResources = await resources();
+    if (builtResources !== undefined) {
+      changes.push(...(await diffResources(session, builtResources, signal)));
     } else if (!setup.certificates.some(({ mount }) => mount === authority)) {
       throw new QuorateError(
         'preflight-failed',
@@ -50,8 +50,8 @@ export async function planCertAuthRoles(
       );
     } else if (ready) {
       const planned = buildCertAuthResources(setup, role, `the CA certificate of ${authority}`, flavour);
-      const later = await diffResources(session, planned, signal);
-      changes.push(...later.map((change) => ({ ...change, make: deferChange(session, change, resources) })));
+      const deferredChanges = await diffResources(session, planned, signal);
+      changes.push(...deferredChanges.map((change) => ({ ...change, make: deferChange(session, change, resources) })));
     } else {
       waiting.push(`role ${name} needs the CA of ${authority}: run this command again once the CA exists`);
     }

@@ -8,7 +8,7 @@ import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { FIRST_ISSUE_RESULT } from './idempotent-secret-id.ts';
+import { FRESH_KEY_RESULT } from './idempotent-secret-id.ts';
 import type { ApiKey, IssuedApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './build-auth-roles-and-policies.ts';
 import type { RoleApiKeyClient } from './api-key-client-interface.ts';
@@ -49,29 +49,29 @@ export async function createCertificateApiKeyClient(
 ): Promise<RoleApiKeyClient | undefined> {
   const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
   if (reply.status !== 200) return undefined;
-  const live = getResponseData(reply);
+  const authRole = getResponseData(reply);
   const [engine, signing, mark] = ['allowed_organizational_units', 'token_policies', 'allowed_uri_sans'].map(
     (field) => {
-      const list = live[field];
+      const list = authRole[field];
       return Array.isArray(list) ? (list[0] as unknown) : undefined;
     },
   );
   if (typeof engine !== 'string' || typeof signing !== 'string' || typeof mark !== 'string') return undefined;
-  const made = (await session.read(`${engine}/roles/${signing}`)) as ResponseFields | null;
-  if (made === null) return undefined;
-  const { token_max_ttl: loginTtl, token_bound_cidrs: networks } = live;
+  const signingRole = (await session.read(`${engine}/roles/${signing}`)) as ResponseFields | null;
+  if (signingRole === null) return undefined;
+  const { token_max_ttl: loginTtl, token_bound_cidrs: networks } = authRole;
   const role: AuthRoleSettings = {
     roleId: undefined,
-    keyTtl: Number(made['max_ttl']),
+    keyTtl: Number(signingRole['max_ttl']),
     loginTtl: Number(loginTtl),
     networks: Array.isArray(networks) ? networks.map(String) : [],
   };
-  const place: CertificateRoleContext = { session, at, engine, signing, mark };
+  const context: CertificateRoleContext = { session, at, engine, signing, mark };
   return {
     at,
     role,
-    list: async () => (await listCertificateKeys(place)).map(({ key }) => key),
-    async issue(ask, { wrap, once }) {
+    list: async () => (await listCertificateKeys(context)).map(({ key }) => key),
+    async issue(buildRequest, { wrap, once }) {
       if (wrap !== undefined || once !== undefined) {
         throw new QuorateError(
           'usage',
@@ -81,17 +81,17 @@ export async function createCertificateApiKeyClient(
           },
         );
       }
-      const request = await ask();
+      const request = await buildRequest();
       if (request.networks.length > 0) {
         throw new QuorateError('usage', '--network applies only to AppRole secret IDs', {
           hint: `Role ${at.role} uses client certificates, which cannot be restricted individually. Set the network on the role instead.`,
         });
       }
-      return { ...(await issue(place, request)), ...FIRST_ISSUE_RESULT };
+      return { ...(await issue(context, request)), ...FRESH_KEY_RESULT };
     },
     // A certificate login depends only on the role, which already exists.
     waitForPeers: () => Promise.resolve([]),
-    end: (accessor) => revokeCertificateKey(place, accessor),
+    end: (accessor) => revokeCertificateKey(context, accessor),
     login(file) {
       const mount = at.mount === 'cert' ? '' : `mount=${at.mount},`;
       return `cert,${mount}role=${at.role},certificate=${file},key=${file}`;
@@ -105,13 +105,13 @@ interface CertificateKey {
   readonly certificate: X509Certificate;
 }
 
-async function listCertificateKeys(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
-  const { session, engine } = place;
-  const revoked = await listRevokedSerials(place);
-  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) =>
-    readCertificateKey(place, serial),
+async function listCertificateKeys(context: CertificateRoleContext): Promise<readonly CertificateKey[]> {
+  const { session, engine } = context;
+  const revoked = await listRevokedSerials(context);
+  const keys = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) =>
+    readCertificateKey(context, serial),
   );
-  return all
+  return keys
     .filter((one) => one !== undefined)
     .filter(({ key }) => !revoked.has(key.accessor))
     .sort((one, other) => one.key.created - other.key.created);
@@ -130,11 +130,11 @@ async function readCertificateKey(
   const expires = certificate.validToDate.getTime();
   if (!uris.includes(mark) || expires < Date.now()) return undefined;
   const created = certificate.validFromDate.getTime() + CERTIFICATE_BACKDATE_MS;
-  const said = (what: string): string | undefined =>
+  const readUriValue = (field: string): string | undefined =>
     uris
-      .find((one) => one.startsWith(`${CERTIFICATE_URN_PREFIX}${what}:`))
-      ?.slice(CERTIFICATE_URN_PREFIX.length + what.length + 1);
-  const overlapEnds = Date.parse(said('overlap-ends') ?? '');
+      .find((one) => one.startsWith(`${CERTIFICATE_URN_PREFIX}${field}:`))
+      ?.slice(CERTIFICATE_URN_PREFIX.length + field.length + 1);
+  const overlapEnds = Date.parse(readUriValue('overlap-ends') ?? '');
   const key = {
     accessor: normalizeSerial(certificate.serialNumber),
     holder: typeof holder === 'string' ? holder.replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined,
@@ -144,7 +144,7 @@ async function readCertificateKey(
     expires,
     ttl: Math.round((expires - created) / 1000),
     networks: [],
-    replaces: said('replaces'),
+    replaces: readUriValue('replaces'),
     overlapEnds: Number.isNaN(overlapEnds) ? undefined : overlapEnds,
     used: undefined,
   };
@@ -162,15 +162,15 @@ async function listRevokedSerials({
   signing,
 }: CertificateRoleContext): Promise<ReadonlyMap<string, string>> {
   const names = await session.list(listPath('listCertCrls', { mount_point: at.mount }));
-  const own = names.filter((name) => name.startsWith(`${signing}-`));
-  return new Map(own.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
+  const roleCrls = names.filter((name) => name.startsWith(`${signing}-`));
+  return new Map(roleCrls.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
 }
 
-async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: ApiKeyRequest): Promise<IssuedApiKey> {
-  const { session, at, engine, signing, mark } = place;
+async function issue(context: CertificateRoleContext, { holder, ttl, replaces }: ApiKeyRequest): Promise<IssuedApiKey> {
+  const { session, at, engine, signing, mark } = context;
   const x509 = await loadX509();
   const path = `${engine}/sign/${signing}`;
-  const about =
+  const rotationUris =
     replaces === undefined
       ? []
       : [
@@ -178,22 +178,22 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
           `${CERTIFICATE_URN_PREFIX}overlap-ends:${new Date(replaces.until).toISOString()}`,
         ];
   let failure: QuorateError | undefined;
-  for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
+  for (let attempt = 1; attempt <= MAX_ISSUE_ATTEMPTS; attempt += 1) {
     // Use a new key pair for each attempt, so that a certificate whose response was lost is unusable.
     const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
     const csr = await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm: ALGORITHM });
     const body = {
       ...{ csr: csr.toString('pem'), format: 'pem', common_name: at.role, exclude_cn_from_sans: true },
-      ...{ user_ids: [holder], uri_sans: [mark, ...about], ...omitUndefined({ ttl }) },
+      ...{ user_ids: [holder], uri_sans: [mark, ...rotationUris], ...omitUndefined({ ttl }) },
     };
     try {
       const reply = await session.request('POST', path, body);
       if (reply.status === 200) {
         const { certificate: pem, serial_number: serial } = getResponseData(reply);
-        const made = await readCertificateKey(place, String(serial));
-        if (made === undefined)
+        const issued = await readCertificateKey(context, String(serial));
+        if (issued === undefined)
           throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
-        return { ...made.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
+        return { ...issued.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
       }
       failure = toResponseError('the server', `POST ${path}`, reply, ISSUE_FAILURE_HINT);
       // After a 5xx, such as an audit device failure, the certificate may still have been issued.
@@ -204,10 +204,10 @@ async function issue(place: CertificateRoleContext, { holder, ttl, replaces }: A
         hint: 'No client certificate was issued. Check whether a proxy is closing connections.',
       });
     }
-    const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
-    for (const { key, certificate } of await listCertificateKeys(place)) {
-      if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' })))
-        await revokeCertificateKey(place, key.accessor);
+    const publicKey = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
+    for (const { key, certificate } of await listCertificateKeys(context)) {
+      if (publicKey.equals(certificate.publicKey.export({ type: 'spki', format: 'der' })))
+        await revokeCertificateKey(context, key.accessor);
     }
   }
   throw failure ?? new QuorateError('bug', 'no certificate request was sent');
@@ -219,40 +219,42 @@ const ISSUE_FAILURE_HINT =
 /** Bundles the certificate and private key into one PEM file, which curl, bao and quorate accept as both. */
 async function bundleCertificateAndKey(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
   const key = await exportPrivateKeyPem(privateKey);
-  const whole = key.expose((bytes) => Buffer.concat([Buffer.from(ensureTrailingNewline(certificate)), bytes]));
+  const bundle = key.expose((bytes) => Buffer.concat([Buffer.from(ensureTrailingNewline(certificate)), bytes]));
   try {
-    return new Secret(whole);
+    return new Secret(bundle);
   } finally {
-    whole.fill(0);
+    bundle.fill(0);
     key.wipe();
   }
 }
 
-async function revokeCertificateKey(place: CertificateRoleContext, accessor: string): Promise<boolean> {
-  const { session, at, engine, signing } = place;
+async function revokeCertificateKey(context: CertificateRoleContext, accessor: string): Promise<boolean> {
+  const { session, at, engine, signing } = context;
   const serial = withColons(accessor);
-  const found = await readCertificateKey(place, serial);
-  if (found === undefined) return false;
+  const existing = await readCertificateKey(context, serial);
+  if (existing === undefined) return false;
   // The CRL's name includes the role, because a file's key administrator may not change other CRLs, and the
   // certificate's expiry in seconds.
-  const path = `auth/${at.mount}/crls/${signing}-${accessor}-${Math.ceil((found.key.expires ?? 0) / 1000)}`;
-  const isRefused = async (): Promise<boolean> => {
+  const path = `auth/${at.mount}/crls/${signing}-${accessor}-${Math.ceil((existing.key.expires ?? 0) / 1000)}`;
+  const isOnCrl = async (): Promise<boolean> => {
     // The server returns 400 if the CRL does not exist.
     const reply = await session.request('GET', path);
     const { serials } = getResponseData(reply);
     return typeof serials === 'object' && serials !== null && toDecimalSerial(accessor) in serials;
   };
-  if (await isRefused()) return false;
+  if (await isOnCrl()) return false;
   const options = { repeatable: true };
   // Revoke at the CA too, for clients that check there. The auth method must reject the certificate even if this fails.
-  const telling = await Promise.allSettled([session.write(`${engine}/revoke`, { serial_number: serial }, options)]);
-  const list = {
+  const caRevocations = await Promise.allSettled([
+    session.write(`${engine}/revoke`, { serial_number: serial }, options),
+  ]);
+  const crlRequest = {
     ...{ crl_number: 1, delta_crl_base_number: -1, next_update: '72h', format: 'pem' },
     revoked_certs: [{ serial_number: serial, revocation_time: new Date().toISOString() }],
   };
-  const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, list, options);
+  const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, crlRequest, options);
   await session.write(path, { crl: (signed as ResponseFields | null)?.['crl'] }, options);
-  if (!(await isRefused())) {
+  if (!(await isOnCrl())) {
     throw new QuorateError(
       'lease-unrevoked',
       `certificate ${accessor} was revoked, but the cert auth method still accepts it`,
@@ -261,11 +263,11 @@ async function revokeCertificateKey(place: CertificateRoleContext, accessor: str
       },
     );
   }
-  for (const told of telling) if (told.status === 'rejected') throw told.reason;
-  for (const old of (await listRevokedSerials(place)).values()) {
-    const expired = Number(old.replace(/.*-/, '')) * 1000;
-    const oldPath = deletePath('deleteCertCrl', { mount_point: at.mount, name: old });
-    if (expired < Date.now() - DAY_MS) await session.delete(oldPath, options);
+  for (const result of caRevocations) if (result.status === 'rejected') throw result.reason;
+  for (const crlName of (await listRevokedSerials(context)).values()) {
+    const expiresAt = Number(crlName.replace(/.*-/, '')) * 1000;
+    const crlPath = deletePath('deleteCertCrl', { mount_point: at.mount, name: crlName });
+    if (expiresAt < Date.now() - DAY_MS) await session.delete(crlPath, options);
   }
   return true;
 }

@@ -41,7 +41,7 @@ export interface ApiKeyIssueResult extends IssuedApiKey {
 }
 
 /** Result fields for a key that no earlier run can have issued. */
-export const FIRST_ISSUE_RESULT = { again: false, afterEnded: false, replaced: false } as const;
+export const FRESH_KEY_RESULT = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * Returns the secret ID for an idempotency key: the earlier one while it is valid, otherwise a new one.
@@ -49,33 +49,33 @@ export const FIRST_ISSUE_RESULT = { again: false, afterEnded: false, replaced: f
  * The request is stored first, under a claim that the new key also carries. The first job to store its key by
  * check-and-set wins, and the others revoke theirs. The key of a job that crashed in between was never handed out, and
  * is found by its claim. No secret is registered twice, so a revoked one stays revoked.
- * @param ask builds the request; called only if nothing is stored yet.
+ * @param buildRequest builds the request; called only if nothing is stored yet.
  * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueAppRoleSecretId`.
  */
 export async function issueSecretIdIdempotently(
   session: ClusterSession,
   at: AuthRoleRef,
-  ask: () => Promise<ApiKeyRequest>,
+  buildRequest: () => Promise<ApiKeyRequest>,
   idempotencyKey: string,
 ): Promise<ApiKeyIssueResult> {
   let afterEnded = false;
   /** The ID of another job's claim, under which that job may have created a key too. */
   let sharedClaim: string | undefined;
-  const claimFor = (request: ApiKeyRequest, isShared: boolean): CredentialIssuanceAttempt<ApiKeyIssueResult> => ({
+  const createAttempt = (request: ApiKeyRequest, isShared: boolean): CredentialIssuanceAttempt<ApiKeyIssueResult> => ({
     content: { request },
     async issue(claim) {
       sharedClaim = isShared ? claim : undefined;
       return {
         ...(await issueAppRoleSecretId(session, at, request, { claim })),
-        ...FIRST_ISSUE_RESULT,
+        ...FRESH_KEY_RESULT,
         afterEnded,
       };
     },
   });
   const findStored = async (text: string): Promise<IssuedApiKey | undefined> => {
     const secret = Secret.fromText(text);
-    const found = await lookUpSecretId(session, at, secret);
-    if (found !== undefined) return { ...found, secret };
+    const metadata = await lookUpSecretId(session, at, secret);
+    if (metadata !== undefined) return { ...metadata, secret };
     secret.wipe();
     return undefined;
   };
@@ -98,14 +98,14 @@ export async function issueSecretIdIdempotently(
       async takeOver(content) {
         if (!v.is(storedSecretSchema, content)) {
           if (!v.is(storedRequestSchema, content)) throw invalidStoredEntryError();
-          return claimFor(content.request, true);
+          return createAttempt(content.request, true);
         }
         // An earlier version of quorate crashed before it handed out the key.
         const stored = await findStored(content.secret);
         if (stored !== undefined) await discard(stored);
         return undefined;
       },
-      claim: async () => claimFor(await ask(), false),
+      claim: async () => createAttempt(await buildRequest(), false),
       serialize: ({ secret }) => ({ secret: secret.exposeText() }),
       discard,
     },

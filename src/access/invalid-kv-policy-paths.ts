@@ -27,21 +27,21 @@ interface InvalidKvPath {
  * @throws QuorateError `server-error`, `sealed`.
  */
 export async function findInvalidKvPolicyPaths(
-  asker: VaultRequester,
+  requester: VaultRequester,
   setup: AccessSetupFile,
   roles: readonly AuthRoleDefinition[],
   signal: AbortSignal,
 ): Promise<readonly (InvalidKvPath & { readonly role: string; readonly text: string })[]> {
-  const stores = await listKvMounts(asker, { signal }).catch((error: unknown) => {
+  const stores = await listKvMounts(requester, { signal }).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     return [];
   });
-  const made = setup['check-and-set'].stores.map((mount) => ({ mount, isVersioned: true }));
+  const plannedStores = setup['check-and-set'].stores.map((mount) => ({ mount, isVersioned: true }));
   return roles.flatMap(({ name, allow }) =>
-    filterInvalidKvPaths(Object.keys(allow), [...stores, ...made]).map((missed) => ({
-      ...missed,
+    filterInvalidKvPaths(Object.keys(allow), [...stores, ...plannedStores]).map((invalid) => ({
+      ...invalid,
       role: name,
-      text: `${missed.path}, which is not a KV version 2 API path: the secrets are at ${missed.values}`,
+      text: `${invalid.path}, which is not a KV version 2 API path: the secrets are at ${invalid.values}`,
     })),
   );
 }
@@ -56,10 +56,10 @@ export function filterInvalidKvPaths(paths: readonly string[], stores: readonly 
     if (store === undefined) return [];
     const rest = path.slice(store.mount.length + 1);
     const [part = ''] = rest.split('/');
-    const isThere = part.endsWith('*')
+    const isApiPath = part.endsWith('*')
       ? KV2_PATH_SEGMENTS.some((one) => one.startsWith(part.slice(0, -1)))
       : part === '' || part === '+' || KV2_PATH_SEGMENTS.includes(part);
     const values = `${store.mount}/data/${rest}`;
-    return isThere || paths.includes(values) ? [] : [{ path, values }];
+    return isApiPath || paths.includes(values) ? [] : [{ path, values }];
   });
 }

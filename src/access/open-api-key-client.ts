@@ -3,7 +3,7 @@ import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
 import { createCertificateApiKeyClient } from './client-certificates.ts';
-import { FIRST_ISSUE_RESULT, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
+import { FRESH_KEY_RESULT, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
 import {
   revokeSecretId,
   issueAppRoleSecretId,
@@ -44,10 +44,10 @@ export async function openApiKeyClientsForAllRoles(
   mount: string | undefined,
   warn: (text: string) => void,
 ): Promise<readonly RoleApiKeyClient[]> {
-  const found: RoleApiKeyClient[] = [];
+  const clients: RoleApiKeyClient[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
   for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
-    found.push(await createSecretIdApiKeyClient(session, { mount: approle, role }));
+    clients.push(await createSecretIdApiKeyClient(session, { mount: approle, role }));
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -55,10 +55,10 @@ export async function openApiKeyClientsForAllRoles(
     return [];
   });
   for (const role of await certificates) {
-    const keys = await createCertificateApiKeyClient(session, { mount: cert, role });
-    if (keys !== undefined) found.push(keys);
+    const client = await createCertificateApiKeyClient(session, { mount: cert, role });
+    if (client !== undefined) clients.push(client);
   }
-  return found;
+  return clients;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
@@ -68,17 +68,17 @@ export async function createSecretIdApiKeyClient(session: ClusterSession, at: Au
     at,
     role,
     list: () => listSecretIds(session, at),
-    issue: async (ask, { wrap, once }) =>
+    issue: async (buildRequest, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...FIRST_ISSUE_RESULT }
-        : issueSecretIdIdempotently(session, at, ask, once),
+        ? { ...(await issueAppRoleSecretId(session, at, await buildRequest(), { wrap })), ...FRESH_KEY_RESULT }
+        : issueSecretIdIdempotently(session, at, buildRequest, once),
     waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
     end: (accessor) => revokeSecretId(session, at, accessor),
     login(file, wrapped) {
       const mount = at.mount === 'approle' ? '' : `mount=${at.mount},`;
       return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
     },
-    limit: (wanted) =>
-      `the maximum TTL of auth/${at.mount} applies. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+    limit: (requestedTtl) =>
+      `the maximum TTL of auth/${at.mount} applies. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${requestedTtl}s ${at.mount}/`,
   };
 }

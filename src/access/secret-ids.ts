@@ -133,28 +133,28 @@ export async function lookUpSecretId(
 
 function parseApiKey(data: ResponseFields): ApiKey {
   const { metadata, cidr_list: networks } = data;
-  const about = (metadata ?? {}) as ResponseFields;
+  const fields = (metadata ?? {}) as ResponseFields;
   // Metadata is untrusted: the key's issuer can write anything there.
-  const text = (name: string): string | undefined =>
-    typeof about[name] === 'string' ? about[name].replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined;
-  const time = (value: unknown): number | undefined => {
+  const readText = (name: string): string | undefined =>
+    typeof fields[name] === 'string' ? fields[name].replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined;
+  const parseTime = (value: unknown): number | undefined => {
     const at = Date.parse(String(value));
     // Go's zero time stands for never.
     return at > 0 ? at : undefined;
   };
-  const created = time(data['creation_time']) ?? 0;
-  const used = time(data['last_updated_time']);
+  const created = parseTime(data['creation_time']) ?? 0;
+  const used = parseTime(data['last_updated_time']);
   return {
     accessor: String(data['secret_id_accessor']),
-    holder: text('holder'),
-    id: text('key'),
-    claim: text('claim'),
+    holder: readText('holder'),
+    id: readText('key'),
+    claim: readText('claim'),
     created,
-    expires: time(data['expiration_time']),
+    expires: parseTime(data['expiration_time']),
     ttl: Number(data['secret_id_ttl']),
     networks: Array.isArray(networks) ? networks.map(String) : [],
-    replaces: text('replaces'),
-    overlapEnds: time(text('overlap-ends')),
+    replaces: readText('replaces'),
+    overlapEnds: parseTime(readText('overlap-ends')),
     used: used !== undefined && used > created ? used : undefined,
   };
 }
@@ -203,12 +203,12 @@ export async function issueAppRoleSecretId(
   const [method, path] = apiCall(command, toPathParameters(at));
   const ids = new Set<string>();
   let failure: QuorateError | undefined;
-  for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
+  for (let attempt = 1; attempt <= MAX_ISSUE_ATTEMPTS; attempt += 1) {
     const id = randomBytes(8).toString('hex');
     ids.add(id);
-    const chosen = wrap === undefined ? Secret.fromText(randomBytes(32).toString('base64url')) : undefined;
+    const customSecretId = wrap === undefined ? Secret.fromText(randomBytes(32).toString('base64url')) : undefined;
     try {
-      const body = { ...buildIssueRequestBody(request, id, claim), ...omitUndefined({ secret_id: chosen }) };
+      const body = { ...buildIssueRequestBody(request, id, claim), ...omitUndefined({ secret_id: customSecretId }) };
       const reply = await session.request(method, path, body, omitUndefined({ wrapTtl: wrap }));
       if (reply.status === 200) {
         const { accessor, secret } = parseIssuedSecretId(path, reply, wrap !== undefined);
@@ -228,7 +228,7 @@ export async function issueAppRoleSecretId(
         hint: 'No secret ID was issued. Check whether a proxy is closing connections.',
       });
     } finally {
-      chosen?.wipe();
+      customSecretId?.wipe();
     }
     await revokeLostSecretIds(session, at, ids);
   }
@@ -240,9 +240,9 @@ function parseIssuedSecretId(
   reply: VaultResponse,
   wrapped: boolean,
 ): { readonly accessor: string; readonly secret: string } {
-  const { token, wrapped_accessor: inside } = getResponseSection(reply, 'wrap_info');
-  const { secret_id: plain, secret_id_accessor: outside } = getResponseData(reply);
-  const [secret, accessor] = wrapped ? [token, inside] : [plain, outside];
+  const { token, wrapped_accessor: wrappedAccessor } = getResponseSection(reply, 'wrap_info');
+  const { secret_id: plain, secret_id_accessor: plainAccessor } = getResponseData(reply);
+  const [secret, accessor] = wrapped ? [token, wrappedAccessor] : [plain, plainAccessor];
   if (typeof secret === 'string' && typeof accessor === 'string') return { accessor, secret };
   throw new QuorateError(
     'server-response',
@@ -251,16 +251,16 @@ function parseIssuedSecretId(
 }
 
 /**
- * Revokes the keys with these IDs, except `wanted`. Their responses were lost, so no client has them.
+ * Revokes the keys with these IDs, except `keptId`. Their responses were lost, so no client has them.
  * @throws QuorateError `outcome-unknown` if they may still exist.
  */
 async function revokeLostSecretIds(
   session: ClusterSession,
   at: AuthRoleRef,
   ids: ReadonlySet<string>,
-  wanted?: string,
+  keptId?: string,
 ): Promise<void> {
-  const lost = [...ids].filter((id) => id !== wanted);
+  const lost = [...ids].filter((id) => id !== keptId);
   if (lost.length === 0) return;
   try {
     await revokeMatchingSecretIds(session, at, ({ id }) => id !== undefined && lost.includes(id));
@@ -273,15 +273,15 @@ async function revokeLostSecretIds(
 }
 
 /**
- * Revokes all of a role's keys that match `isMeant`.
+ * Revokes all of a role's keys that match `matches`.
  * @throws QuorateError as `listSecretIds` and `revokeSecretId`.
  */
 export async function revokeMatchingSecretIds(
   session: ClusterSession,
   at: AuthRoleRef,
-  isMeant: (key: ApiKey) => boolean,
+  matches: (key: ApiKey) => boolean,
 ): Promise<void> {
-  for (const key of await listSecretIds(session, at)) if (isMeant(key)) await revokeSecretId(session, at, key.accessor);
+  for (const key of await listSecretIds(session, at)) if (matches(key)) await revokeSecretId(session, at, key.accessor);
 }
 
 /**
@@ -308,10 +308,10 @@ export async function revokeSecretId(session: RequestSession, at: AuthRoleRef, a
  * Returns a new key's actual TTL in seconds if it is shorter than requested. Servers silently cap it at the auth
  * mount's maximum TTL, 32 days by default (OpenBao 2.7.2, Vault 1.14.0).
  */
-export function getCappedTtlSeconds({ created, expires }: ApiKey, wanted: number): number | undefined {
-  if (expires === undefined || wanted === 0) return undefined;
+export function getCappedTtlSeconds({ created, expires }: ApiKey, requestedTtl: number): number | undefined {
+  if (expires === undefined || requestedTtl === 0) return undefined;
   const seconds = (expires - created) / 1000;
-  return seconds < wanted - 1 ? seconds : undefined;
+  return seconds < requestedTtl - 1 ? seconds : undefined;
 }
 
 /** Returns the keys that expire within `days` days. */
@@ -321,10 +321,10 @@ export function filterExpiringApiKeys(keys: readonly ApiKey[], days: number, now
 
 /** Lists the replaced keys whose overlap period is over. */
 export function listReplacedApiKeysToRevoke(keys: readonly ApiKey[], now = Date.now()): readonly ApiKey[] {
-  const over = new Set(
+  const dueAccessors = new Set(
     keys.filter(({ overlapEnds }) => overlapEnds !== undefined && overlapEnds <= now).map(({ replaces }) => replaces),
   );
-  return keys.filter(({ accessor }) => over.has(accessor));
+  return keys.filter(({ accessor }) => dueAccessors.has(accessor));
 }
 
 /** How long a standby may take to catch up with the active node, and how often it is polled. */
@@ -345,11 +345,13 @@ export async function awaitSecretIdReplication(
   const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
   const findLatePeers = async (): Promise<string[]> => {
     const options = { repeatable: true, timeout: REPLICATION_TIMEOUT_MS / 5, signal };
-    const asked = await session.atOthers(method, path, { secret_id_accessor: accessor }, options);
-    const late = asked.filter(({ reply }) => reply !== undefined && reply.status !== 200 && reply.status !== 503);
-    return late.map(({ peer }) => peer.name);
+    const responses = await session.atOthers(method, path, { secret_id_accessor: accessor }, options);
+    const latePeers = responses.filter(
+      ({ reply }) => reply !== undefined && reply.status !== 200 && reply.status !== 503,
+    );
+    return latePeers.map(({ peer }) => peer.name);
   };
-  return pollUntil(findLatePeers, (late) => late.length === 0 || signal.aborted, {
+  return pollUntil(findLatePeers, (latePeers) => latePeers.length === 0 || signal.aborted, {
     timeoutMs: REPLICATION_TIMEOUT_MS,
     intervalMs: REPLICATION_POLL_INTERVAL_MS,
   });

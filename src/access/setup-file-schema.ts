@@ -85,7 +85,8 @@ export const accessSetupFileSchema = v.pipe(
     'two engines have the same mount',
   ),
   v.check(
-    ({ roles, network: all }) => roles.every((one) => one.method === 'jwt' || (one.network ?? all).length > 0),
+    ({ roles, network: defaultNetworks }) =>
+      roles.every((one) => one.method === 'jwt' || (one.network ?? defaultNetworks).length > 0),
     'set network for every approle and cert role, so that a leaked API key cannot be used elsewhere',
   ),
 );

@@ -12,8 +12,8 @@ import {
 import { apiKeyAdminPolicyName, listRolesWithApiKeys, rolePolicyName } from './build-auth-roles-and-policies.ts';
 import { type AccessSetupFile, listAuthRolePaths } from './setup-file-schema.ts';
 
-const getTokenPolicies = (login: ResponseFields): readonly string[] =>
-  Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
+const getTokenPolicies = (authRole: ResponseFields): readonly string[] =>
+  Array.isArray(authRole['token_policies']) ? authRole['token_policies'].map(String) : [];
 
 /**
  * Rejects changes to existing roles, engines and JWT settings that were not created from this file. Other jobs may use
@@ -26,8 +26,8 @@ export async function assertNoUnmanagedRoleChanges(
   changes: readonly ResourceChange[],
   signal: AbortSignal,
 ): Promise<void> {
-  const logins = listAuthRolePaths(setup);
-  const own = rolePolicyName(setup, '');
+  const authRolePaths = listAuthRolePaths(setup);
+  const policyPrefix = rolePolicyName(setup, '');
   for (const { resource, state } of changes) {
     const { path } = resource;
     if (state !== 'changed') continue;
@@ -50,9 +50,9 @@ export async function assertNoUnmanagedRoleChanges(
         },
       );
     }
-    if (!logins.has(path)) continue;
-    const live = (await session.read(path, { signal })) as ResponseFields | null;
-    if (live === null || getTokenPolicies(live).some((one) => one.startsWith(own))) continue;
+    if (!authRolePaths.has(path)) continue;
+    const existing = (await session.read(path, { signal })) as ResponseFields | null;
+    if (existing === null || getTokenPolicies(existing).some((one) => one.startsWith(policyPrefix))) continue;
     throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
       hint: 'Use another name or mount in the setup file, or add --take-over to overwrite the existing configuration, which also affects its current users.',
     });
@@ -69,27 +69,31 @@ export async function findObsoleteAuthRolesAndPolicies(
   setup: AccessSetupFile,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
-  const own = rolePolicyName(setup, '');
-  const isOurs = (login: ResponseFields): boolean => {
-    const policies = getTokenPolicies(login);
-    return policies.length > 0 && policies.every((one) => one.startsWith(own));
+  const policyPrefix = rolePolicyName(setup, '');
+  const isManaged = (authRole: ResponseFields): boolean => {
+    const policies = getTokenPolicies(authRole);
+    return policies.length > 0 && policies.every((one) => one.startsWith(policyPrefix));
   };
-  const logins = await findStaleAuthRoles(session, isOurs, listAuthRolePaths(setup), signal);
-  const limited = new Set(setup.roles.filter((one) => one['logins-per-minute'] !== undefined).map(({ name }) => name));
-  const known = new Set(setup.roles.map(({ name }) => name));
-  const gone = async (folder: string, wanted: ReadonlySet<string>): Promise<readonly StaleResource[]> =>
+  const staleRoles = await findStaleAuthRoles(session, isManaged, listAuthRolePaths(setup), signal);
+  const rateLimitedRoles = new Set(
+    setup.roles.filter((one) => one['logins-per-minute'] !== undefined).map(({ name }) => name),
+  );
+  const roleNames = new Set(setup.roles.map(({ name }) => name));
+  const findObsolete = async (folder: string, expected: ReadonlySet<string>): Promise<readonly StaleResource[]> =>
     (await session.list(folder, { signal }))
-      .filter((name) => name.startsWith(own) && !wanted.has(name.slice(own.length)))
+      .filter((name) => name.startsWith(policyPrefix) && !expected.has(name.slice(policyPrefix.length)))
       .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
-  const keeper = apiKeyAdminPolicyName(setup);
-  const isKept = listRolesWithApiKeys(setup).length > 0;
+  const adminPolicy = apiKeyAdminPolicyName(setup);
+  const needsAdminPolicy = listRolesWithApiKeys(setup).length > 0;
   const policies = await session.list(listPath('listAclPolicies'), { signal });
   return [
-    ...logins,
+    ...staleRoles,
     ...(await findObsoleteEngineRoles(session, setup, signal)),
     ...(await findObsoleteTransitTokenRoles(session, setup, policies, signal)),
-    ...(await gone(listPath('listRateLimitQuotas'), limited)),
-    ...(await gone(listPath('listAclPolicies'), known)),
-    ...(!isKept && policies.includes(keeper) ? [{ path: `sys/policies/acl/${keeper}`, lines: [] }] : []),
+    ...(await findObsolete(listPath('listRateLimitQuotas'), rateLimitedRoles)),
+    ...(await findObsolete(listPath('listAclPolicies'), roleNames)),
+    ...(!needsAdminPolicy && policies.includes(adminPolicy)
+      ? [{ path: `sys/policies/acl/${adminPolicy}`, lines: [] }]
+      : []),
   ];
 }

@@ -39,18 +39,18 @@ interface SetupRun {
 
 /**
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
- * @param what names the objects searched for, in the plural.
+ * @param objectKind names the objects searched for, in the plural.
  */
 export async function findStaleResourcesOrWarn<T>(
   { output }: CommandContext,
-  what: string,
+  objectKind: string,
   find: () => Promise<readonly T[]>,
 ): Promise<readonly T[]> {
   try {
     return await find();
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    output.warn(`${what} that are no longer in the setup file were not checked: ${error.message}`);
+    output.warn(`${objectKind} that are no longer in the setup file were not checked: ${error.message}`);
     return [];
   }
 }
@@ -119,7 +119,7 @@ function showDifferences(context: CommandContext, { node, changes, leftovers }: 
 }
 
 async function changeTargets({ output, signal }: CommandContext, targets: readonly ServerSetupPlan[]): Promise<void> {
-  const sayDone = (verb: string, { node }: ServerSetupPlan, path: string): void => {
+  const reportDone = (verb: string, { node }: ServerSetupPlan, path: string): void => {
     output.say(`${verb}  ${node === undefined ? '' : `${node}: `}${path}`);
   };
   // Removals come first: revoking access must not wait for a database, and a renamed AppRole needs the old one's role id.
@@ -128,7 +128,7 @@ async function changeTargets({ output, signal }: CommandContext, targets: readon
     await deleteStaleResources(target.session, target.leftovers, {
       signal,
       onDone: (path) => {
-        sayDone('removed', target, path);
+        reportDone('removed', target, path);
       },
     });
   }
@@ -137,7 +137,7 @@ async function changeTargets({ output, signal }: CommandContext, targets: readon
       ...omitUndefined({ also: target.also }),
       signal,
       onDone: ({ resource }) => {
-        sayDone('written', target, resource.path);
+        reportDone('written', target, resource.path);
       },
     });
   }

@@ -75,7 +75,7 @@ export interface CommandContext {
    * choice if the last two differ. Sends no request.
    * @throws QuorateError `cluster-unknown`, `environment-hostile`, `usage`.
    */
-  cluster(choice: ClusterSelection): Promise<ConnectedCluster>;
+  cluster(selection: ClusterSelection): Promise<ConnectedCluster>;
   /** Returns the ceremony limits from `quorate.yaml`, or the defaults. */
   policy(): Promise<CeremonyPolicy>;
   /** Returns the peers of a cluster in another config file, ignoring the environment. */
@@ -118,7 +118,7 @@ export interface CommandContext {
   /** Opens standard output or another descriptor for writing a secret. Rejects a terminal unless `terminal` is set. */
   secretOutput(descriptor?: number, options?: { readonly terminal?: boolean }): Promise<SecretOutput>;
   /** Registers cleanup that runs when the command ends, whether or not it succeeded. */
-  atEnd(work: () => void): void;
+  atEnd(cleanup: () => void): void;
   /** Revokes the tokens that `login` created, closes idle connections and runs the `atEnd` callbacks. */
   close(): Promise<void>;
 }
@@ -142,24 +142,24 @@ export async function createContext(
     stderr: streams.stderr,
     env,
   });
-  const connected: Peer[] = [];
-  const ends: (() => void)[] = [];
+  const connectedPeers: Peer[] = [];
+  const cleanupCallbacks: (() => void)[] = [];
   const clusters: (readonly Peer[])[] = [];
   const logins: { readonly login: LoginResult; readonly peers: readonly Peer[] }[] = [];
   const unwrapped = new Map<string, Secret>();
   /** Environment variables that held login credentials. */
-  const spent = new Set<string>();
+  const credentialVariables = new Set<string>();
   let prompts: Prompts | undefined;
   /** Whether the choice between `quorate.yaml` and the environment's server has been printed. */
-  let isSaid = false;
+  let isChoicePrinted = false;
   let config: Promise<Config | undefined> | undefined;
   const logIn = async (
     peer: Peer,
     auth: AuthSettings,
-    { unchecked = false, signal: cancel, refusals }: LoginOptions = {},
+    { unchecked = false, signal: cancelSignal, refusals }: LoginOptions = {},
   ): Promise<LoginResult> => {
     const { loginToPeer } = await import('../vault/auth/login.ts');
-    if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
+    if (auth.method === 'jwt' && auth.variable !== undefined) credentialVariables.add(auth.variable);
     let passwordCount = 0;
     const password = async (): Promise<Secret> => {
       passwordCount += 1;
@@ -169,11 +169,19 @@ export async function createContext(
       });
     };
     // A login after an interruption is for cleanup, so it ignores the aborted signal.
-    const heard = cancel ?? (signal.aborted ? new AbortController().signal : signal);
+    const loginSignal = cancelSignal ?? (signal.aborted ? new AbortController().signal : signal);
     const home = env['HOME'] ?? homedir();
     for (;;) {
       try {
-        return await loginToPeer(peer, auth, { env, home, signal: heard, password, unchecked, unwrapped, refusals });
+        return await loginToPeer(peer, auth, {
+          env,
+          home,
+          signal: loginSignal,
+          password,
+          unchecked,
+          unwrapped,
+          refusals,
+        });
       } catch (error) {
         if (!isQuorateError(error, 'denied') || passwordCount === 0 || passwordCount >= MAX_PASSWORD_ATTEMPTS)
           throw error;
@@ -181,8 +189,8 @@ export async function createContext(
       }
     }
   };
-  const keep = (cluster: ConnectedCluster): ConnectedCluster => {
-    connected.push(...cluster.peers);
+  const trackCluster = (cluster: ConnectedCluster): ConnectedCluster => {
+    connectedPeers.push(...cluster.peers);
     clusters.push(cluster.peers);
     return cluster;
   };
@@ -205,15 +213,15 @@ export async function createContext(
         env,
         cwd,
         options.config,
-        keep,
+        trackCluster,
         signal,
       );
     },
-    cluster: async (choice) => {
+    cluster: async (selection) => {
       const { connectCluster } = await import('./connect-cluster.ts');
-      const cluster = keep(await connectCluster(choice, await context.config(), env, cwd, signal));
-      if (cluster.passedOver !== undefined && !isSaid) {
-        isSaid = true;
+      const cluster = trackCluster(await connectCluster(selection, await context.config(), env, cwd, signal));
+      if (cluster.passedOver !== undefined && !isChoicePrinted) {
+        isChoicePrinted = true;
         output.say(`using  ${cluster.name} from quorate.yaml; ignoring ${cluster.passedOver}`);
       }
       return cluster;
@@ -225,73 +233,73 @@ export async function createContext(
         import('./connect-cluster.ts'),
         import('../config/config.ts'),
       ]);
-      return keep(await connectCluster({ cluster }, await loadConfig(configFile), {}, cwd)).peers;
+      return trackCluster(await connectCluster({ cluster }, await loadConfig(configFile), {}, cwd)).peers;
     },
     login: async (peer, auth = { method: 'token' }, options = {}) => {
-      const made = await logIn(peer, auth, options);
+      const loginResult = await logIn(peer, auth, options);
       // A batch token, which has no accessor, cannot be revoked: it is short-lived instead.
-      if (made.own && options.lasting !== true && made.accessor !== undefined) {
+      if (loginResult.own && options.lasting !== true && loginResult.accessor !== undefined) {
         // Never send a token to another cluster's peers.
         const peers = clusters.find((one) => one.includes(peer)) ?? [peer];
-        logins.push({ login: { ...made, session: made.session.at(peer) }, peers });
+        logins.push({ login: { ...loginResult, session: loginResult.session.at(peer) }, peers });
       }
-      return made;
+      return loginResult;
     },
-    atLeader: async (peers, logInAt, cancel = signal) =>
-      (await import('../vault/auth/login-at-active-node.ts')).loginAtActiveNode(peers, logInAt, cancel),
+    atLeader: async (peers, logInAt, cancelSignal = signal) =>
+      (await import('../vault/auth/login-at-active-node.ts')).loginAtActiveNode(peers, logInAt, cancelSignal),
     enter: async (cluster, logIn, namespace = '') => {
       const { scopePeersToNamespace } = await import('../vault/cluster/sealable-namespace.ts');
-      const entered = scopePeersToNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });
-      connected.push(...entered.peers);
-      return entered;
+      const scoped = scopePeersToNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });
+      connectedPeers.push(...scoped.peers);
+      return scoped;
     },
     heldLogin: ({ peers, auth }) => {
-      const make = (peer: Peer): Promise<LoginResult> => logIn(peer, auth);
+      const createLogin = (peer: Peer): Promise<LoginResult> => logIn(peer, auth);
       // A token that quorate did not create is not quorate's to revoke.
       if (auth.method === 'token' || auth.method === 'token-file') {
-        return { login: make, end: () => Promise.resolve([]) };
+        return { login: createLogin, end: () => Promise.resolve([]) };
       }
-      let held: CachedLogin | undefined;
+      let cachedLogin: CachedLogin | undefined;
       return {
         login: async (peer) => {
           const { CachedLogin: Held } = await import('../vault/auth/cached-login.ts');
-          return (held ??= new Held(make)).login(peer);
+          return (cachedLogin ??= new Held(createLogin)).login(peer);
         },
-        end: () => held?.end(peers) ?? Promise.resolve([]),
+        end: () => cachedLogin?.end(peers) ?? Promise.resolve([]),
       };
     },
     takeSignals: streams.takeSignals ?? (() => () => undefined),
     programEnvironment: async (keepToken) =>
       (await import('../core/programs/program-environment.ts')).buildProgramEnvironment(
         env,
-        keepToken === true ? undefined : spent,
+        keepToken === true ? undefined : credentialVariables,
       ),
     startJob: async (request) => {
-      const { withCallerUmask } = await import('../core/programs/program-environment.ts');
+      const { withOriginalUmask } = await import('../core/programs/program-environment.ts');
       const { startChildJob } = await import('../core/programs/child-job.ts');
-      return withCallerUmask(env, () => startChildJob(request));
+      return withOriginalUmask(env, () => startChildJob(request));
     },
     programs: async () => (await import('../core/programs/external-programs.ts')).loadExternalPrograms(env),
     openpgp: async () => (await import('../core/openpgp/keys.ts')).openPgp,
     secretOutput: async (descriptor, options) =>
       (await import('./terminal/secret-output.ts')).createSecretOutput(descriptor, options),
-    atEnd: (work) => {
-      ends.push(work);
+    atEnd: (cleanup) => {
+      cleanupCallbacks.push(cleanup);
     },
     close: async () => {
       try {
         if (logins.length > 0) {
           const { revokeLoginTokens } = await import('../vault/auth/cached-login.ts');
-          for (const left of await revokeLoginTokens(logins.splice(0))) {
+          for (const accessor of await revokeLoginTokens(logins.splice(0))) {
             output.warn(
-              `could not confirm that quorate's token is revoked; it may work until it expires. Accessor: ${left}`,
+              `could not confirm that quorate's token is revoked; it may work until it expires. Accessor: ${accessor}`,
             );
           }
         }
       } finally {
         for (const secret of unwrapped.values()) secret.wipe();
-        for (const peer of connected) peer.close();
-        for (const end of ends) end();
+        for (const peer of connectedPeers) peer.close();
+        for (const cleanup of cleanupCallbacks) cleanup();
       }
     },
   };
@@ -305,11 +313,15 @@ export function warnAboutMisnamedConfig(folder: string, output: CommandOutput): 
   }
 }
 
-async function readConfig(cwd: string, named: string | undefined, output: CommandOutput): Promise<Config | undefined> {
+async function readConfig(
+  cwd: string,
+  configPath: string | undefined,
+  output: CommandOutput,
+): Promise<Config | undefined> {
   // Without a file, the validator need not be loaded.
-  if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
+  if (configPath === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
     warnAboutMisnamedConfig(cwd, output);
     return undefined;
   }
-  return (await import('../config/config.ts')).findConfig(cwd, named);
+  return (await import('../config/config.ts')).findConfig(cwd, configPath);
 }

@@ -24,22 +24,22 @@ export async function runCommandLine(
   streams: ProcessIo,
 ): Promise<number> {
   resetVaultOrBaoDetection(streams.env);
-  const end = argv.indexOf('--');
-  const own = end === -1 ? argv : argv.slice(0, end);
+  const separatorIndex = argv.indexOf('--');
+  const ownWords = separatorIndex === -1 ? argv : argv.slice(0, separatorIndex);
   // The words after -- are another program and its arguments.
-  const others = end === -1 ? [] : argv.slice(end);
-  const asksForHelp = own[0] === 'help' || own.some((word) => HELP_FLAGS.has(word));
+  const programWords = separatorIndex === -1 ? [] : argv.slice(separatorIndex);
+  const asksForHelp = ownWords[0] === 'help' || ownWords.some((word) => HELP_FLAGS.has(word));
   const words = asksForHelp
-    ? own.filter((word, index) => !HELP_FLAGS.has(word) && (index > 0 || word !== 'help'))
+    ? ownWords.filter((word, index) => !HELP_FLAGS.has(word) && (index > 0 || word !== 'help'))
     : argv;
-  if (!asksForHelp && streams.stderr.isTTY) await waitForPipedSecretInputs(own, streams.cwd);
+  if (!asksForHelp && streams.stderr.isTTY) await waitForPipedSecretInputs(ownWords, streams.cwd);
 
   const path: string[] = [];
-  let failure: number | undefined;
-  let exit: number = EXIT.done;
+  let failureStatus: number | undefined;
+  let exitStatus: number = EXIT.done;
   const valueTypes = new Map<string, string>();
-  const warnOfSecrets = (given: readonly string[]): void => {
-    const warning = buildSecretArgumentWarning(given, valueTypes);
+  const warnAboutSecrets = (checkedWords: readonly string[]): void => {
+    const warning = buildSecretArgumentWarning(checkedWords, valueTypes);
     if (warning !== '') streams.stderr.write(warning);
   };
   const progress = { isParsed: false };
@@ -49,47 +49,52 @@ export async function runCommandLine(
     },
     found: (name, entry, verb) => {
       path.push(name);
-      failure = entry.failure;
+      failureStatus = entry.failure;
       for (const { long = '', flags } of verb.options) valueTypes.set(long, /<(.+)>/.exec(flags)?.[1] ?? '');
       if (asksForHelp && entry.load !== undefined) verb.help();
-      const mistaken = asksForHelp ? undefined : findSingleDashError(own);
-      if (mistaken !== undefined) throw mistaken;
+      const singleDashError = asksForHelp ? undefined : findSingleDashError(ownWords);
+      if (singleDashError !== undefined) throw singleDashError;
     },
-    run: async (command, given, repeated) => {
+    run: async (command, parsed, repeated) => {
       progress.isParsed = true;
-      assertNoSecretArguments(command, given, Math.max(others.length - 1, 0));
-      warnOfSecrets(own);
+      assertNoSecretArguments(command, parsed, Math.max(programWords.length - 1, 0));
+      warnAboutSecrets(ownWords);
       for (const name of repeated)
         streams.stderr.write(`warning  --${name} is given more than once: the last one is used\n`);
-      exit = await run(command, given, streams);
+      exitStatus = await run(command, parsed, streams);
     },
   });
   try {
     await program.parseAsync(words, { from: 'user' });
-    return exit;
+    return exitStatus;
   } catch (error) {
-    if (!progress.isParsed) warnOfSecrets(failure === undefined ? argv : own);
+    if (!progress.isParsed) warnAboutSecrets(failureStatus === undefined ? argv : ownWords);
     if (error instanceof CommanderError) {
       if (error.exitCode === 0) return EXIT.done;
       // commander has printed the available subcommands instead of an error.
       if (error.code === 'commander.help') return asksForHelp ? EXIT.done : EXIT.usage;
     }
-    const forgotten = end === -1 && failure !== undefined;
-    const known =
-      error instanceof CommanderError ? await usageError(error, { table, words: own, path, forgotten }) : error;
-    throw known instanceof QuorateError && failure !== undefined ? known.endingWith(failure) : known;
+    const forgotten = separatorIndex === -1 && failureStatus !== undefined;
+    const reportedError =
+      error instanceof CommanderError ? await usageError(error, { table, words: ownWords, path, forgotten }) : error;
+    throw reportedError instanceof QuorateError && failureStatus !== undefined
+      ? reportedError.endingWith(failureStatus)
+      : reportedError;
   }
 }
 
-async function run(command: Command, given: ParsedArguments, streams: ProcessIo): Promise<number> {
-  const { format: asked, config, ...others } = given.values as { format?: string; config?: string };
-  const known = COMMON_OPTIONS.format.choices.find((one) => one === asked);
+async function run(command: Command, parsed: ParsedArguments, streams: ProcessIo): Promise<number> {
+  const { format: requestedFormat, config, ...commandValues } = parsed.values as { format?: string; config?: string };
+  const commonFormat = COMMON_OPTIONS.format.choices.find((one) => one === requestedFormat);
   // A command with its own formats prints them itself.
-  const own = asked === undefined || known !== undefined ? others : { ...others, format: asked };
-  const format = known ?? (asked === undefined ? defaultFormat(streams) : 'table');
+  const values =
+    requestedFormat === undefined || commonFormat !== undefined
+      ? commandValues
+      : { ...commandValues, format: requestedFormat };
+  const format = commonFormat ?? (requestedFormat === undefined ? defaultFormat(streams) : 'table');
   const context = await createContext(streams, { format, ...omitUndefined({ config }) });
   try {
-    return (await command.run(context, own, given.args)) ?? EXIT.done;
+    return (await command.run(context, values, parsed.args)) ?? EXIT.done;
   } finally {
     await context.close();
   }
@@ -97,8 +102,8 @@ async function run(command: Command, given: ParsedArguments, streams: ProcessIo)
 
 /** Returns the format from `BAO_FORMAT` or `VAULT_FORMAT` if quorate supports it, otherwise `table`. */
 function defaultFormat({ env }: ProcessIo): OutputFormat {
-  const named = env['BAO_FORMAT'] ?? env['VAULT_FORMAT'];
-  return COMMON_OPTIONS.format.choices.find((format) => format === named) ?? 'table';
+  const envFormat = env['BAO_FORMAT'] ?? env['VAULT_FORMAT'];
+  return COMMON_OPTIONS.format.choices.find((format) => format === envFormat) ?? 'table';
 }
 
 /**
@@ -125,20 +130,22 @@ async function usageError(
   error: CommanderError,
   { table, words, path, forgotten }: UnparsedCommandLine,
 ): Promise<QuorateError> {
-  const foreign =
+  const vaultCommandError =
     path.length > 0
       ? undefined
       : (await import('./command-line/vault-command-hints.ts')).suggestEquivalentOfVaultCommand(words);
-  const better = foreign ?? findSingleDashError(words);
-  if (better !== undefined) return better;
+  const specificError = vaultCommandError ?? findSingleDashError(words);
+  if (specificError !== undefined) return specificError;
   // commander's suggestion is safe to print: it contains only quorate's own names.
   const similar = /Did you mean [^?\n]+\?/.exec(error.message)?.[0];
   const [, kind, unknown = ''] = /^error: unknown (command|option) '([^']*)'/.exec(error.message) ?? [];
   const nested = kind === 'command' && path.length === 0 ? suggestNestedCommands(table, unknown) : undefined;
-  const guess = nested ?? (forgotten ? undefined : suggestFormatOption(unknown)) ?? similar;
+  const suggestion = nested ?? (forgotten ? undefined : suggestFormatOption(unknown)) ?? similar;
   const separator = forgotten && error.code === 'commander.unknownOption' ? 'Put -- before the program to run. ' : '';
   const help = `${separator}See: quorate ${[...path, '--help'].join(' ')}`;
-  return new QuorateError('usage', plainMessage(error), { hint: guess === undefined ? help : `${guess} ${help}` });
+  return new QuorateError('usage', plainMessage(error), {
+    hint: suggestion === undefined ? help : `${suggestion} ${help}`,
+  });
 }
 
 /** Returns commander's message with only plain words quoted, because the input may be a misplaced secret. */
@@ -147,8 +154,8 @@ function plainMessage(error: CommanderError): string {
     .replace(/^error: /, '')
     .replace(/\s*\n[\s\S]*$/, '')
     .replace(/( but got \d+):.*$/, '$1')
-    .replace(/'([^']*)'/g, (_all, given: string) => {
-      const [name = ''] = given.split('=');
+    .replace(/'([^']*)'/g, (_all, quoted: string) => {
+      const [name = ''] = quoted.split('=');
       return /^(?:--?)?[a-z][a-z-]{0,24}(?: [<[][A-Z0-9.]+[>\]])?$/i.test(name) ? `'${name}'` : '(not shown)';
     });
 }

@@ -25,8 +25,8 @@ export async function requireConfirmation(
   context: CommandContext,
   yes: boolean,
   question: string,
-  refused = 'nothing was changed',
+  cancelMessage = 'nothing was changed',
 ): Promise<void> {
   if (yes || (await context.prompts.confirm(question, { instead: '--yes' }))) return;
-  throw new QuorateError('cancelled', refused);
+  throw new QuorateError('cancelled', cancelMessage);
 }

@@ -44,18 +44,18 @@ const ADHOC_CLUSTER_NAME = 'server';
  * in Kubernetes as `discoverPods`.
  */
 export async function connectCluster(
-  choice: ClusterSelection,
+  selection: ClusterSelection,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
   signal?: AbortSignal,
 ): Promise<ConnectedCluster> {
   const auth =
-    choice.login === undefined
-      ? choice.auth
-      : (await import('../config/auth-methods.ts')).parseLoginOption(choice.login, cwd);
-  const cluster = await selectCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
-  const namespace = (choice.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
+    selection.login === undefined
+      ? selection.auth
+      : (await import('../config/auth-methods.ts')).parseLoginOption(selection.login, cwd);
+  const cluster = await selectCluster({ ...selection, ...omitUndefined({ auth }) }, config, env, cwd, signal);
+  const namespace = (selection.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // The namespace appears in titles and records, so reject a misplaced secret.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
     throw new QuorateError('usage', 'invalid namespace name', {
@@ -66,69 +66,71 @@ export async function connectCluster(
 }
 
 async function selectCluster(
-  choice: ClusterSelection,
+  selection: ClusterSelection,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
   signal: AbortSignal | undefined,
 ): Promise<ConnectedCluster> {
   const policy = config?.policy ?? DEFAULT_CEREMONY_POLICY;
-  const given = choice.auth ?? { method: 'token' };
-  if (choice.address !== undefined) {
-    if (choice.cluster !== undefined || choice.peer !== undefined) {
+  const unconfiguredAuth = selection.auth ?? { method: 'token' };
+  if (selection.address !== undefined) {
+    if (selection.cluster !== undefined || selection.peer !== undefined) {
       throw new QuorateError(
         'usage',
         '--address cannot be combined with --cluster or --peer, which select from quorate.yaml',
       );
     }
-    const peers = [choice.address]
+    const peers = [selection.address]
       .flat()
-      .map((address) => connectPeer(resolveServerSettings(address, choice, env, cwd)));
-    return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers };
+      .map((address) => connectPeer(resolveServerSettings(address, selection, env, cwd)));
+    return { name: ADHOC_CLUSTER_NAME, policy, auth: unconfiguredAuth, peers };
   }
-  const surrounding = readAddressVariable(env);
+  const envServer = readAddressVariable(env);
   // Records of ceremonies on an unconfigured server carry the ad hoc cluster name.
-  const isDescribed =
-    choice.cluster !== ADHOC_CLUSTER_NAME ||
+  const isConfigured =
+    selection.cluster !== ADHOC_CLUSTER_NAME ||
     config?.clusters[ADHOC_CLUSTER_NAME] !== undefined ||
-    surrounding === undefined;
-  if (config !== undefined && isDescribed) {
+    envServer === undefined;
+  if (config !== undefined && isConfigured) {
     const { chooseCluster } = await import('../config/config.ts');
-    const matching =
-      surrounding === undefined ? [] : findClustersByPeerAddresses(config.clusters, [surrounding.address]);
+    const matching = envServer === undefined ? [] : findClustersByPeerAddresses(config.clusters, [envServer.address]);
     const { name, cluster } = chooseCluster(
       config,
-      choice.cluster ?? (matching.length === 1 ? matching[0] : undefined),
+      selection.cluster ?? (matching.length === 1 ? matching[0] : undefined),
     );
-    const isNamed = choice.cluster !== undefined || choice.peer !== undefined;
-    const auth = choice.auth ?? cluster.auth;
-    const own = { ...pickClientCertificate(auth), ...pickHomeNamespace(choice) };
-    const near = matching.includes(name) ? surrounding?.address : undefined;
+    const isNamed = selection.cluster !== undefined || selection.peer !== undefined;
+    const auth = selection.auth ?? cluster.auth;
+    const overrides = { ...pickClientCertificate(auth), ...pickHomeNamespace(selection) };
+    const envPeerAddress = matching.includes(name) ? envServer?.address : undefined;
     const { kubernetes } = cluster;
-    const route = chooseProxy(env, choice.isDirect === true || kubernetes !== undefined ? 'none' : cluster.proxy);
-    const all =
+    const proxySettings = chooseProxy(
+      env,
+      selection.isDirect === true || kubernetes !== undefined ? 'none' : cluster.proxy,
+    );
+    const allPeers =
       kubernetes === undefined
         ? cluster.peers
         : await (
             await import('./connect-cluster/kubernetes.ts')
           ).listPodPeers(kubernetes, env, [auth, cluster.auth], signal);
-    const peers = choosePeers(all, choice.peer).map((peer) =>
-      connectPeer({ ...resolvePeerSettings(peer, cluster, env, near), ...route, ...own }),
+    const peers = choosePeers(allPeers, selection.peer).map((peer) =>
+      connectPeer({ ...resolvePeerSettings(peer, cluster, env, envPeerAddress), ...proxySettings, ...overrides }),
     );
-    const passedOver = isNamed || near !== undefined ? undefined : surrounding?.variable;
-    return { name, policy, auth, config: { ...cluster, peers: all }, peers, ...omitUndefined({ passedOver }) };
+    const passedOver = isNamed || envPeerAddress !== undefined ? undefined : envServer?.variable;
+    return { name, policy, auth, config: { ...cluster, peers: allPeers }, peers, ...omitUndefined({ passedOver }) };
   }
-  if (surrounding === undefined || (choice.cluster ?? ADHOC_CLUSTER_NAME) !== ADHOC_CLUSTER_NAME) {
+  if (envServer === undefined || (selection.cluster ?? ADHOC_CLUSTER_NAME) !== ADHOC_CLUSTER_NAME) {
     throw new QuorateError('cluster-unknown', 'no cluster specified, and no quorate.yaml in the current folder', {
       hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultEnvVariableName('ADDR')}.`,
     });
   }
   const settings = {
-    ...readPeerSettingsFromEnv(surrounding.address, env),
+    ...readPeerSettingsFromEnv(envServer.address, env),
     ...chooseProxy(env),
-    ...pickConnectionOptions(choice, cwd),
+    ...pickConnectionOptions(selection, cwd),
   };
-  return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers: [connectPeer(settings)] };
+  return { name: ADHOC_CLUSTER_NAME, policy, auth: unconfiguredAuth, peers: [connectPeer(settings)] };
 }
 
 /** Returns the names of the clusters that have a peer at each of these addresses. */
@@ -147,7 +149,7 @@ export function findClustersByPeerAddresses(
  */
 export function resolveServerSettings(
   address: string,
-  choice: ClusterSelection,
+  selection: ClusterSelection,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
 ): PeerSettings {
@@ -158,15 +160,15 @@ export function resolveServerSettings(
       hint: "Use a URL such as https://vault.example:8200. If the value is a token or a share, treat it as compromised: it is in your shell's history.",
     });
   }
-  return { ...readPeerSettingsFromEnv(address, env), ...chooseProxy(env), ...pickConnectionOptions(choice, cwd) };
+  return { ...readPeerSettingsFromEnv(address, env), ...chooseProxy(env), ...pickConnectionOptions(selection, cwd) };
 }
 
-function pickConnectionOptions(choice: ClusterSelection, cwd: string): Partial<PeerSettings> {
+function pickConnectionOptions(selection: ClusterSelection, cwd: string): Partial<PeerSettings> {
   return {
-    ...(choice.ca === undefined ? {} : { ca: resolve(cwd, choice.ca) }),
-    ...omitUndefined({ pin: choice.pin }),
-    ...(choice.auth === undefined ? {} : pickClientCertificate(choice.auth)),
-    ...pickHomeNamespace(choice),
+    ...(selection.ca === undefined ? {} : { ca: resolve(cwd, selection.ca) }),
+    ...omitUndefined({ pin: selection.pin }),
+    ...(selection.auth === undefined ? {} : pickClientCertificate(selection.auth)),
+    ...pickHomeNamespace(selection),
   };
 }
 
@@ -191,24 +193,24 @@ function choosePeers(peers: readonly PeerConfig[], names: readonly string[] | un
 
 /**
  * Returns a peer's settings from `quorate.yaml`. The environment fills in missing settings if its address,
- * `surrounding`, is a peer of the same cluster.
+ * `envAddress`, is a peer of the same cluster.
  */
 function resolvePeerSettings(
   peer: PeerConfig & { readonly pod?: PodSettings },
   cluster: ClusterConfig,
   env: Readonly<Record<string, string | undefined>>,
-  surrounding: string | undefined,
+  envAddress: string | undefined,
 ): PeerSettings {
   const { name, address, pin, pod, 'server-name': serverName } = peer;
   const { ca, 'client-certificate': clientCertificate, 'client-key': clientKey, namespace } = cluster;
-  const near = surrounding === undefined ? undefined : readPeerSettingsFromEnv(surrounding, env);
-  const trust = ca !== undefined ? { ca } : pin !== undefined ? {} : pick(near, ['ca', 'authorities']);
-  const shown = clientCertificate ?? clientKey;
+  const envSettings = envAddress === undefined ? undefined : readPeerSettingsFromEnv(envAddress, env);
+  const trust = ca !== undefined ? { ca } : pin !== undefined ? {} : pick(envSettings, ['ca', 'authorities']);
+  const configuredClientFile = clientCertificate ?? clientKey;
   return {
     ...readTimeoutSettings(env),
-    ...(surrounding !== undefined && isSameAddress(surrounding, address) ? pick(near, ['serverName']) : {}),
-    ...(shown === undefined ? pick(near, ['clientCertificate', 'clientKey']) : {}),
-    ...pick(near, ['namespace']),
+    ...(envAddress !== undefined && isSameAddress(envAddress, address) ? pick(envSettings, ['serverName']) : {}),
+    ...(configuredClientFile === undefined ? pick(envSettings, ['clientCertificate', 'clientKey']) : {}),
+    ...pick(envSettings, ['namespace']),
     ...trust,
     name,
     address,

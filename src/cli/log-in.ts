@@ -18,10 +18,10 @@ interface LogInOptions {
  */
 export async function logInToCluster(
   context: CommandContext,
-  choice: ClusterSelection,
+  selection: ClusterSelection,
   options: LogInOptions,
 ): Promise<ClusterLoginResult> {
-  const { peers, auth } = await context.cluster({ ...choice, ...omitUndefined({ auth: options.auth }) });
+  const { peers, auth } = await context.cluster({ ...selection, ...omitUndefined({ auth: options.auth }) });
   const login = await context.atLeader(peers, (peer) => context.login(peer, auth, options));
   context.atEnd(() => {
     login.session.close();

@@ -33,7 +33,7 @@ const SAFE_NODE_OPTIONS =
  * @returns the signal that the first SIGINT, SIGTERM, SIGQUIT or SIGHUP aborts (a second one, except SIGHUP, exits
  * immediately), and the reason for refusing to run if Node's settings could expose secrets.
  */
-export function hardenProcess(guarded: ProcessControls): {
+export function hardenProcess(proc: ProcessControls): {
   readonly signal: AbortSignal;
   readonly refusal: string | undefined;
   /**
@@ -42,37 +42,37 @@ export function hardenProcess(guarded: ProcessControls): {
   readonly takeSignals: SignalInterceptor;
 } {
   // Node opens its inspector on SIGUSR1 unless there is a listener (observed on Node 20 to 24).
-  guarded.on('SIGUSR1', () => undefined);
+  proc.on('SIGUSR1', () => undefined);
   excludeMemoryFromCoreDumps();
   const controller = new AbortController();
   const stop = (): void => {
-    if (controller.signal.aborted) guarded.exit(130);
+    if (controller.signal.aborted) proc.exit(130);
     controller.abort();
   };
   // A closing terminal sends SIGHUP twice, through the shell and the kernel, so the second must not force an exit.
-  const hangUp = (): void => {
+  const onHangUp = (): void => {
     controller.abort();
   };
-  const own = [
+  const defaultHandlers = [
     ['SIGINT', stop],
     ['SIGTERM', stop],
     ['SIGQUIT', stop],
-    ['SIGHUP', hangUp],
+    ['SIGHUP', onHangUp],
   ] as const;
   const listen = (): void => {
-    for (const [name, handler] of own) guarded.on(name, handler);
+    for (const [name, handler] of defaultHandlers) proc.on(name, handler);
   };
   listen();
   const takeSignals: SignalInterceptor = (handler) => {
     // Add before removing: without a listener, Node drops a signal that arrived while it was busy, such as at startup.
-    for (const name of FORWARDED_SIGNALS) guarded.on(name, handler);
-    for (const [name, handler] of own) guarded.off(name, handler);
+    for (const name of FORWARDED_SIGNALS) proc.on(name, handler);
+    for (const [name, handler] of defaultHandlers) proc.off(name, handler);
     return () => {
       listen();
-      for (const name of FORWARDED_SIGNALS) guarded.off(name, handler);
+      for (const name of FORWARDED_SIGNALS) proc.off(name, handler);
     };
   };
-  return { signal: controller.signal, refusal: findUnsafeNodeSetting(guarded), takeSignals };
+  return { signal: controller.signal, refusal: findUnsafeNodeSetting(proc), takeSignals };
 }
 
 /** Describes an unsafe Node flag or variable by name, never by value. */
@@ -80,8 +80,8 @@ function findUnsafeNodeSetting({ execArgv, env }: ProcessControls): string | und
   const flag = execArgv.find((one) => UNSAFE_NODE_FLAGS.test(one));
   if (flag !== undefined) return `Node.js was started with ${flag.split('=')[0] ?? flag}, which can expose secrets`;
   // NODE_DEBUG=http prints headers, and so tokens, from inside Node.
-  const printing = ['NODE_DEBUG', 'NODE_DEBUG_NATIVE'].find((name) => (env[name] ?? '') !== '');
-  if (printing !== undefined) return `${printing} is set, which can make Node.js print secrets`;
+  const debugVariable = ['NODE_DEBUG', 'NODE_DEBUG_NATIVE'].find((name) => (env[name] ?? '') !== '');
+  if (debugVariable !== undefined) return `${debugVariable} is set, which can make Node.js print secrets`;
   const options = (env['NODE_OPTIONS'] ?? '').split(/\s+/).filter((one) => one !== '');
   if (options.every((one) => SAFE_NODE_OPTIONS.test(one))) return undefined;
   return 'NODE_OPTIONS contains an option that is not known to be safe and could expose secrets';

@@ -17,9 +17,9 @@ export async function recordPlannedVaultChanges(
 ): Promise<void> {
   const config = await context.config();
   if (config === undefined || paths.length === 0) return;
-  const warn = (why: string): void => {
+  const warn = (reason: string): void => {
     context.output.warn(
-      `quorate watch will alert on these changes, because quorate could not record that they are planned: ${why}`,
+      `quorate watch will alert on these changes, because quorate could not record that they are planned: ${reason}`,
     );
   };
   try {

@@ -6,7 +6,7 @@ const INDENT = ' '.repeat(9);
 
 /** Renders each finding as its severity and message, followed by the fix. */
 export function renderFindings(findings: readonly Finding[], paint: TextColours): string[] {
-  const words = {
+  const labels = {
     ok: paint.good('ok     '),
     note: paint.dim('note   '),
     unchecked: paint.warn('skipped'),
@@ -15,6 +15,6 @@ export function renderFindings(findings: readonly Finding[], paint: TextColours)
   };
   return findings.flatMap(({ severity, code, subject = code, message, fix }) => {
     const fixLines = fix === undefined ? [] : wrapLines(fix, 80, INDENT);
-    return [...wrapWithHangingIndent(`${words[severity]}  `, `${subject}: ${message}`), ...fixLines];
+    return [...wrapWithHangingIndent(`${labels[severity]}  `, `${subject}: ${message}`), ...fixLines];
   });
 }

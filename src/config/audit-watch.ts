@@ -98,19 +98,19 @@ export type CustomAlertRule = AuditWatchConfig['rules'][number];
 /** Returns `watch` with relative file paths resolved against `folder`. */
 export function resolveAuditWatchFilePaths(watch: AuditWatchConfig, folder: string): AuditWatchConfig {
   const { logs, auth, alertmanager, ...rest } = watch;
-  const absolute = {
+  const resolved = {
     ...rest,
     logs: logs.map((log) => resolve(folder, log)),
     ...(auth === undefined ? {} : { auth: resolveAuthFilePaths(auth, folder) }),
   };
-  if (alertmanager === undefined) return absolute;
-  const { address, ca, 'token-file': token } = alertmanager;
+  if (alertmanager === undefined) return resolved;
+  const { address, ca, 'token-file': tokenFile } = alertmanager;
   return {
-    ...absolute,
+    ...resolved,
     alertmanager: {
       address,
       ...(ca === undefined ? {} : { ca: resolve(folder, ca) }),
-      ...(token === undefined ? {} : { 'token-file': resolve(folder, token) }),
+      ...(tokenFile === undefined ? {} : { 'token-file': resolve(folder, tokenFile) }),
     },
   };
 }

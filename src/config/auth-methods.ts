@@ -115,12 +115,12 @@ const FILE_SETTINGS = [
 
 /** Returns `auth` with relative file paths resolved against `folder`. */
 export function resolveAuthFilePaths(auth: AuthSettings, folder: string): AuthSettings {
-  const absolute: Record<string, unknown> = { ...auth };
+  const resolved: Record<string, unknown> = { ...auth };
   for (const key of FILE_SETTINGS) {
-    const value = absolute[key];
-    if (typeof value === 'string') absolute[key] = resolve(folder, value);
+    const value = resolved[key];
+    if (typeof value === 'string') resolved[key] = resolve(folder, value);
   }
-  return absolute as AuthSettings;
+  return resolved as AuthSettings;
 }
 
 /**
@@ -143,16 +143,16 @@ export function parseLoginOption(line: string, folder: string, option = '--login
   }
   const result = v.safeParse(authSchema, settings);
   if (result.success) return resolveAuthFilePaths(result.output, folder);
-  const faults = result.issues.map(({ path: at, kind, message }) => {
-    const own = kind === 'validation' ? message : 'missing, or not valid for this auth method';
-    const [key] = at ?? [];
-    if (key === undefined) return own;
+  const problems = result.issues.map(({ path: issuePath, kind, message }) => {
+    const problem = kind === 'validation' ? message : 'missing, or not valid for this auth method';
+    const [key] = issuePath ?? [];
+    if (key === undefined) return problem;
     const setting = String(key.key);
     return setting === 'method' || !/^[a-z-]{1,30}$/.test(setting)
       ? 'unknown auth method or setting'
-      : `${setting}: ${own}`;
+      : `${setting}: ${problem}`;
   });
-  throw new QuorateError('usage', `invalid ${option}: ${faults.join('; ')}`, { hint: LOGIN_OPTION_HINT });
+  throw new QuorateError('usage', `invalid ${option}: ${problems.join('; ')}`, { hint: LOGIN_OPTION_HINT });
 }
 
 const LOGIN_OPTION_HINT =

@@ -174,8 +174,8 @@ export async function loadConfig(file: string): Promise<Config> {
 }
 
 /** Loads the file given with `--config`, or else `quorate.yaml` in `cwd`. Returns undefined if there is neither. */
-export async function findConfig(cwd: string, named?: string): Promise<Config | undefined> {
-  if (named !== undefined) return loadConfig(resolve(cwd, named));
+export async function findConfig(cwd: string, configFile?: string): Promise<Config | undefined> {
+  if (configFile !== undefined) return loadConfig(resolve(cwd, configFile));
   const file = join(cwd, CONFIG_FILE);
   return existsSync(file) ? loadConfig(file) : undefined;
 }
@@ -186,19 +186,21 @@ export async function findConfig(cwd: string, named?: string): Promise<Config | 
  */
 export function chooseCluster(
   config: Pick<Config, 'clusters' | 'file'>,
-  named?: string,
+  requestedName?: string,
 ): { readonly name: string; readonly cluster: ClusterConfig } {
   const names = Object.keys(config.clusters);
-  const chosen = named ?? (names.length === 1 ? names[0] : undefined);
-  const found = chosen === undefined ? undefined : config.clusters[chosen];
-  if (chosen === undefined || found === undefined) {
+  const clusterName = requestedName ?? (names.length === 1 ? names[0] : undefined);
+  const clusterConfig = clusterName === undefined ? undefined : config.clusters[clusterName];
+  if (clusterName === undefined || clusterConfig === undefined) {
     throw new QuorateError(
       'cluster-unknown',
-      named === undefined ? `${config.file} defines several clusters` : `${config.file} does not define that cluster`,
+      requestedName === undefined
+        ? `${config.file} defines several clusters`
+        : `${config.file} does not define that cluster`,
       { hint: `Select one with --cluster: ${names.join(', ')}.` },
     );
   }
-  return { name: chosen, cluster: found };
+  return { name: clusterName, cluster: clusterConfig };
 }
 
 function resolveNodeAuthPaths(nodes: WalletConfig['nodes'], folder: string): WalletConfig['nodes'] {
@@ -211,13 +213,13 @@ function resolveNodeAuthPaths(nodes: WalletConfig['nodes'], folder: string): Wal
 }
 
 function withAbsolutePaths(cluster: ClusterConfig, folder: string): ClusterConfig {
-  const absolute = { ...cluster, auth: resolveAuthFilePaths(cluster.auth, folder) };
+  const resolved = { ...cluster, auth: resolveAuthFilePaths(cluster.auth, folder) };
   for (const key of ['ca', 'client-certificate', 'client-key', 'roster'] as const) {
     const value = cluster[key];
-    if (value !== undefined) absolute[key] = resolve(folder, value);
+    if (value !== undefined) resolved[key] = resolve(folder, value);
   }
-  absolute.namespaces = cluster.namespaces.map((one) =>
+  resolved.namespaces = cluster.namespaces.map((one) =>
     one.roster === undefined ? one : { ...one, roster: resolve(folder, one.roster) },
   );
-  return absolute;
+  return resolved;
 }

@@ -34,8 +34,11 @@ const limit = (perMinute: number) =>
     {},
   );
 
-const maxAgeSchema = (time: string) =>
-  v.optional(v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m')), time);
+const maxAgeSchema = (defaultAge: string) =>
+  v.optional(
+    v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m')),
+    defaultAge,
+  );
 const listName = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),

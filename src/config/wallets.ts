@@ -175,17 +175,17 @@ export function resolveMpcNodeAuth(
   wallet: string,
   node: string,
   {
-    role: given,
+    role: roleConfig,
     auth,
   }: { readonly role?: MpcNodeAuthRoleConfig | undefined; readonly auth?: MpcNodeAuthSettings | undefined },
 ): NodeLogin | undefined {
-  const method = given?.method ?? auth?.method;
+  const method = roleConfig?.method ?? auth?.method;
   if (method === undefined) return undefined;
-  const own = auth?.method === method ? auth : undefined;
+  const matchingAuth = auth?.method === method ? auth : undefined;
   return {
     method,
-    mount: given?.mount ?? own?.mount ?? method,
-    role: given?.name ?? own?.role ?? `${wallet}-${node}`,
+    mount: roleConfig?.mount ?? matchingAuth?.mount ?? method,
+    role: roleConfig?.name ?? matchingAuth?.role ?? `${wallet}-${node}`,
   };
 }
 

@@ -24,9 +24,9 @@ export function extractCertificates(bytes: Uint8Array): readonly string[] {
   const blocks = text.match(PEM);
   if (blocks !== null) return blocks;
   const [, chain] = PKCS7_PEM.exec(text) ?? [];
-  const dense = (chain ?? text).replaceAll(/\s+/g, '');
-  if (dense === '' || !/^[A-Za-z0-9+/]+={0,2}$/.test(dense)) return [];
-  return extractCertificates(Buffer.from(dense, 'base64'));
+  const base64 = (chain ?? text).replaceAll(/\s+/g, '');
+  if (base64 === '' || !/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return [];
+  return extractCertificates(Buffer.from(base64, 'base64'));
 }
 
 const SEQUENCE = 0x30;
@@ -43,10 +43,10 @@ function convertDerToPem(bytes: Uint8Array): readonly string[] {
 
 /** Returns the certificates of a PKCS#7 SignedData (RFC 2315, section 9.1). A certificates-only message is in DER. */
 function readPkcs7Certificates(bytes: Uint8Array): readonly Uint8Array[] {
-  const inside = (from: Uint8Array, tag: number): Uint8Array =>
+  const readContent = (from: Uint8Array, tag: number): Uint8Array =>
     splitDerValues(from).find((part) => part.tag === tag)?.content ?? new Uint8Array();
-  const signedData = inside(inside(inside(bytes, SEQUENCE), CONTEXT_TAG_0), SEQUENCE);
-  return splitDerValues(inside(signedData, CONTEXT_TAG_0)).map(({ whole }) => whole);
+  const signedData = readContent(readContent(readContent(bytes, SEQUENCE), CONTEXT_TAG_0), SEQUENCE);
+  return splitDerValues(readContent(signedData, CONTEXT_TAG_0)).map(({ whole }) => whole);
 }
 
 interface DerValue {
@@ -58,15 +58,18 @@ interface DerValue {
 /** Splits consecutive DER values, stopping at the first malformed one. */
 function splitDerValues(bytes: Uint8Array): readonly DerValue[] {
   const parts: DerValue[] = [];
-  for (let at = 0; at + 2 <= bytes.length;) {
-    const short = bytes[at + 1] ?? 0;
-    const more = short > 0x80 ? short - 0x80 : 0;
-    const length = more === 0 ? short : bytes.subarray(at + 2, at + 2 + more).reduce((sum, one) => sum * 256 + one, 0);
-    const start = at + 2 + more;
-    if (short === 0x80 || start + length > bytes.length) break;
+  for (let offset = 0; offset + 2 <= bytes.length;) {
+    const firstLengthByte = bytes[offset + 1] ?? 0;
+    const lengthBytes = firstLengthByte > 0x80 ? firstLengthByte - 0x80 : 0;
+    const length =
+      lengthBytes === 0
+        ? firstLengthByte
+        : bytes.subarray(offset + 2, offset + 2 + lengthBytes).reduce((sum, one) => sum * 256 + one, 0);
+    const start = offset + 2 + lengthBytes;
+    if (firstLengthByte === 0x80 || start + length > bytes.length) break;
     const content = bytes.subarray(start, start + length);
-    parts.push({ tag: bytes[at] ?? 0, whole: bytes.subarray(at, start + length), content });
-    at = start + length;
+    parts.push({ tag: bytes[offset] ?? 0, whole: bytes.subarray(offset, start + length), content });
+    offset = start + length;
   }
   return parts;
 }

@@ -9,10 +9,11 @@ interface Network {
 
 /** Parses a CIDR block, or returns undefined. An address without a prefix length is a single-host network. */
 function readNetwork(text: string): Network | undefined {
-  const [address = '', length, ...more] = text.split('/');
+  const [address = '', length, ...extraParts] = text.split('/');
   const family = isIPv4(address) ? 'ipv4' : isIPv6(address) && !address.includes('%') ? 'ipv6' : undefined;
   const bits = family === 'ipv4' ? 32 : 128;
-  if (family === undefined || more.length > 0 || (length !== undefined && !/^\d{1,3}$/.test(length))) return undefined;
+  if (family === undefined || extraParts.length > 0 || (length !== undefined && !/^\d{1,3}$/.test(length)))
+    return undefined;
   if (Number(length ?? 0) > bits) return undefined;
   return { address: new SocketAddress({ address, family }).address, family, length: Number(length ?? bits) };
 }
@@ -42,9 +43,9 @@ export const cidrSchema = v.pipe(
 );
 
 /** Reports whether two lists denote the same networks, regardless of notation. */
-export function areSameNetworks(some: readonly string[], others: readonly string[]): boolean {
+export function areSameNetworks(first: readonly string[], second: readonly string[]): boolean {
   const isIn = (list: readonly string[], one: string): boolean => list.some((other) => isSameNetwork(one, other));
-  return some.every((one) => isIn(others, one)) && others.every((one) => isIn(some, one));
+  return first.every((one) => isIn(second, one)) && second.every((one) => isIn(first, one));
 }
 
 function isSameNetwork(one: string, other: string): boolean {

@@ -15,12 +15,12 @@ export function parseDuration(text: string): number | undefined {
 }
 
 /**
- * Parses an option's value as a duration of at least `least` seconds.
+ * Parses an option's value as a duration of at least `minSeconds` seconds.
  * @throws QuorateError `usage`, with `examples`.
  */
-export function parseDurationOption(name: string, text: string, examples: string, least = 0): number {
+export function parseDurationOption(name: string, text: string, examples: string, minSeconds = 0): number {
   const seconds = parseDuration(text);
-  if (seconds !== undefined && seconds >= least) return seconds;
+  if (seconds !== undefined && seconds >= minSeconds) return seconds;
   throw new QuorateError('usage', `--${name} must be a duration such as ${examples}`);
 }
 

@@ -15,8 +15,8 @@ export type HtmlContent = Html | string | number | boolean | null | undefined | 
  * the template's indentation.
  */
 export function safeHtml(parts: TemplateStringsArray, ...values: readonly HtmlContent[]): Html {
-  const tidy = parts.map((part) => part.replaceAll(/\n\s+/g, '\n').replace(/> $/, '>\n'));
-  return new Html(tidy.reduce((page, part, index) => page + render(values[index - 1]) + part));
+  const unindented = parts.map((part) => part.replaceAll(/\n\s+/g, '\n').replace(/> $/, '>\n'));
+  return new Html(unindented.reduce((page, part, index) => page + render(values[index - 1]) + part));
 }
 
 function render(value: HtmlContent): string {
@@ -53,10 +53,10 @@ export function renderNoWrapHtmlSpan(text: string | undefined): Html | undefined
 
 /** Renders a list of names and values, omitting entries without a value. */
 export function renderDefinitionList(entries: readonly (readonly [string, HtmlContent])[]): Html {
-  const known = entries.filter(([, value]) => value !== undefined && value !== '');
-  if (known.length === 0) return safeHtml``;
+  const nonEmpty = entries.filter(([, value]) => value !== undefined && value !== '');
+  if (nonEmpty.length === 0) return safeHtml``;
   return safeHtml`<dl>
-    ${known.map(
+    ${nonEmpty.map(
       ([name, value]) =>
         safeHtml`<div>
           <dt>${name}</dt>
@@ -198,10 +198,10 @@ code { overflow-wrap: anywhere; }
 
 /**
  * Renders a complete page that runs no script and loads no external resource.
- * @param more additional CSS rules. They are not escaped, so they must never contain user input.
+ * @param extraCss additional CSS rules. They are not escaped, so they must never contain user input.
  */
-export function renderHtmlPage(title: string, body: Html, more = ''): string {
-  const style = STYLE + more;
+export function renderHtmlPage(title: string, body: Html, extraCss = ''): string {
+  const style = STYLE + extraCss;
   const hash = createHash('sha256').update(style).digest('base64');
   const policy = `default-src 'none'; style-src 'sha256-${hash}'; base-uri 'none'; form-action 'none'`;
   const head = safeHtml`<meta charset="utf-8" />

@@ -33,14 +33,14 @@ export class MalformedProtobufError extends Error {
  */
 export function decodeProtobuf(bytes: Uint8Array): Field[] {
   const fields: Field[] = [];
-  let at = 0;
+  let offset = 0;
   const varint = (): number => {
     let value = 0;
     let factor = 1;
     for (let index = 0; index < MAX_VARINT_BYTES; index += 1) {
-      const byte = bytes[at];
+      const byte = bytes[offset];
       if (byte === undefined) throw new MalformedProtobufError();
-      at += 1;
+      offset += 1;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) return value;
       factor *= 0x80;
@@ -48,11 +48,11 @@ export function decodeProtobuf(bytes: Uint8Array): Field[] {
     throw new MalformedProtobufError();
   };
   const take = (length: number): Uint8Array => {
-    if (length > bytes.length - at) throw new MalformedProtobufError();
-    at += length;
-    return bytes.subarray(at - length, at);
+    if (length > bytes.length - offset) throw new MalformedProtobufError();
+    offset += length;
+    return bytes.subarray(offset - length, offset);
   };
-  while (at < bytes.length) {
+  while (offset < bytes.length) {
     const tag = varint();
     const number = Math.floor(tag / 8);
     if (number === 0) throw new MalformedProtobufError();

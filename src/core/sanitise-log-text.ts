@@ -15,7 +15,7 @@ export function sanitiseLogText(text: string): string {
     .replaceAll(WORD, (word) => (isSecretArgument(word) ? '[redacted]' : word))
     .replaceAll(UNSAFE, (character) =>
       [...Array(character.length).keys()]
-        .map((at) => `\\u${character.charCodeAt(at).toString(16).padStart(4, '0')}`)
+        .map((index) => `\\u${character.charCodeAt(index).toString(16).padStart(4, '0')}`)
         .join(''),
     );
   return safe.length > MAX_TEXT_CHARACTERS ? `${safe.slice(0, MAX_TEXT_CHARACTERS - 1)}…` : safe;

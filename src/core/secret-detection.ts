@@ -41,9 +41,9 @@ export function mayContainSecret(text: string): boolean {
  * Reports whether a URL, API path or file path contains a whole token or share. Host, group and folder names may be
  * long without being secret, so only the exact formats match.
  */
-export function pathContainsSecret(place: string): boolean {
-  if (WHOLE_TOKEN.test(place) || HEXADECIMAL.test(place)) return true;
-  return (place.match(LONG_WORD) ?? []).some((word) =>
+export function pathContainsSecret(path: string): boolean {
+  if (WHOLE_TOKEN.test(path) || HEXADECIMAL.test(path)) return true;
+  return (path.match(LONG_WORD) ?? []).some((word) =>
     someShareCandidate(word, ({ text, isWhole, isNames }) => isWhole && !isNames && looksRandom(text)),
   );
 }
@@ -85,8 +85,8 @@ export const isInlineCredential = (text: string): boolean => FILE_CONTENT_PATTER
  * match too, so call this only for paths that do not exist.
  */
 export function detectFileContentGivenAsPath(path: string): string | undefined {
-  const known = FILE_CONTENT_PATTERNS.find(([shape]) => shape.test(path));
-  if (known !== undefined) return known[1];
+  const match = FILE_CONTENT_PATTERNS.find(([shape]) => shape.test(path));
+  if (match !== undefined) return match[1];
   if (isSecretArgument(path) || pathContainsSecret(path)) return 'a value that looks like a share or a token';
   return /[\r\n]/.test(path) ? 'multi-line text' : undefined;
 }
@@ -94,8 +94,8 @@ export function detectFileContentGivenAsPath(path: string): string | undefined {
 /** Reports whether a word has both cases, and no more slashes than random base64 would have. */
 function looksRandom(word: string): boolean {
   const slashes = word.split('/').length - 1;
-  const cases = /[a-z]/.test(word) && /[A-Z]/.test(word);
-  return cases && slashes <= (/[0-9+]/.test(word) ? word.length / 7 : 1);
+  const hasBothCases = /[a-z]/.test(word) && /[A-Z]/.test(word);
+  return hasBothCases && slashes <= (/[0-9+]/.test(word) ? word.length / 7 : 1);
 }
 
 /** A substring with the length of a base64 share. */
@@ -107,14 +107,14 @@ interface ShareCandidate {
   readonly isNames: boolean;
 }
 
-function someShareCandidate(word: string, is: (stretch: ShareCandidate) => boolean): boolean {
+function someShareCandidate(word: string, predicate: (candidate: ShareCandidate) => boolean): boolean {
   // Mask the word-like runs with NUL, which cannot occur in `word`.
   const words = word.replaceAll(WORDS, (one) => '\0'.repeat(one.length));
   for (let start = 0; start + BASE64_SHARE_LENGTH <= word.length; start += 1) {
     const end = start + BASE64_SHARE_LENGTH;
     const isNames = words.slice(start, end).split('\0').length > MAX_CHARACTERS_IN_WORDS;
     const isWhole = !/[^/]/.test(`${word[start - 1] ?? ''}${word[end] ?? ''}`);
-    if (is({ text: word.slice(start, end), isWhole, isNames })) return true;
+    if (predicate({ text: word.slice(start, end), isWhole, isNames })) return true;
   }
   return false;
 }

@@ -15,9 +15,9 @@ export class Secret {
 
   /** Copies `bytes`. The caller wipes the original. */
   constructor(bytes: Uint8Array) {
-    const own = new Uint8Array(bytes.length);
-    own.set(bytes);
-    this.#bytes = own;
+    const copy = new Uint8Array(bytes.length);
+    copy.set(bytes);
+    this.#bytes = copy;
   }
 
   /** Creates a secret from a string, as UTF-8. The string itself cannot be wiped. */

@@ -21,8 +21,9 @@ const CARRIAGE_RETURN = 0x0d;
  * @throws QuorateError `file-invalid` for an unsupported encoding, with the line number but none of the text.
  */
 export function toUtf8(bytes: Uint8Array, name: string): Uint8Array<ArrayBuffer> {
-  const [encoding, mark] = detectEncoding(bytes);
-  const text = encoding === 'UTF-8' ? Uint8Array.from(bytes.subarray(mark)) : fromUtf16(bytes, mark, encoding);
+  const [encoding, bomLength] = detectEncoding(bytes);
+  const text =
+    encoding === 'UTF-8' ? Uint8Array.from(bytes.subarray(bomLength)) : fromUtf16(bytes, bomLength, encoding);
   if (text !== undefined && isUtf8(text)) return text;
   const line = text === undefined ? undefined : findFirstInvalidLine(text);
   text?.fill(0);
@@ -87,18 +88,18 @@ export function describeCharacter(character: string): string {
 }
 
 /**
- * Returns a prefix such as `U+00A0 (a no-break space): ` if the character at `at` is a Unicode space, format character
+ * Returns a prefix such as `U+00A0 (a no-break space): ` if the character at `offset` is a Unicode space, format character
  * or typographic quote. Returns '' for any other character, which could be part of a secret.
  */
-export function describeLookalikeCharacter(text: string, at: number): string {
-  const [character = ''] = text.slice(at, at + 1);
+export function describeLookalikeCharacter(text: string, offset: number): string {
+  const [character = ''] = text.slice(offset, offset + 1);
   return /^[^\P{Z} ]$|^[\p{Cf}\p{Pi}\p{Pf}]$/u.test(character) ? `${describeCharacter(character)}: ` : '';
 }
 
 /** Trims surrounding whitespace. Returns a view, not a copy. */
 export function trimWhitespaceBytes(text: Uint8Array): Uint8Array {
-  const isInk = (byte: number): boolean => byte > 0x20;
-  return text.subarray(Math.max(text.findIndex(isInk), 0), text.findLastIndex(isInk) + 1);
+  const isVisible = (byte: number): boolean => byte > 0x20;
+  return text.subarray(Math.max(text.findIndex(isVisible), 0), text.findLastIndex(isVisible) + 1);
 }
 
 /** Trims trailing newlines and blank lines, which editors and users add. Returns a view, not a copy. */
@@ -123,21 +124,22 @@ function detectEncoding([first, second, third]: Uint8Array): readonly [Encoding,
 }
 
 /** Converts UTF-16 one character at a time, because a whole string could not be wiped. Returns undefined if invalid. */
-function fromUtf16(bytes: Uint8Array, mark: number, encoding: Encoding): Uint8Array<ArrayBuffer> | undefined {
+function fromUtf16(bytes: Uint8Array, bomLength: number, encoding: Encoding): Uint8Array<ArrayBuffer> | undefined {
   if (bytes.length % 2 !== 0) return undefined;
   const units = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const encoder = new TextEncoder();
   // A two-byte code unit becomes at most three bytes.
-  const text = new Uint8Array(((bytes.length - mark) / 2) * 3);
-  const unitAt = (at: number): number => (at < bytes.length ? units.getUint16(at, encoding === 'UTF-16LE') : 0);
+  const text = new Uint8Array(((bytes.length - bomLength) / 2) * 3);
+  const unitAt = (offset: number): number =>
+    offset < bytes.length ? units.getUint16(offset, encoding === 'UTF-16LE') : 0;
   try {
     let length = 0;
-    for (let at = mark; at < bytes.length; at += 2) {
-      const unit = unitAt(at);
+    for (let offset = bomLength; offset < bytes.length; offset += 2) {
+      const unit = unitAt(offset);
       const isPair = unit >= 0xd800 && unit < 0xdc00;
-      const character = isPair ? String.fromCharCode(unit, unitAt(at + 2)) : String.fromCharCode(unit);
+      const character = isPair ? String.fromCharCode(unit, unitAt(offset + 2)) : String.fromCharCode(unit);
       if (unit === 0 || /\p{Cs}/u.test(character)) return undefined;
-      if (isPair) at += 2;
+      if (isPair) offset += 2;
       length += encoder.encodeInto(character, text.subarray(length)).written;
     }
     return text.slice(0, length);

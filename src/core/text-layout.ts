@@ -8,12 +8,12 @@ const GAP = '   ';
  * characters, so cells may contain colour codes.
  */
 export function formatTable(rows: readonly (readonly string[])[], header?: readonly string[]): string[] {
-  const all = header === undefined ? rows : [header, ...rows];
+  const allRows = header === undefined ? rows : [header, ...rows];
   const widths: number[] = [];
-  for (const row of all) {
+  for (const row of allRows) {
     for (const [column, cell] of row.entries()) widths[column] = Math.max(widths[column] ?? 0, displayWidth(cell));
   }
-  return all.map((row) =>
+  return allRows.map((row) =>
     row
       .map((cell, column) => cell + ' '.repeat((widths[column] ?? 0) - displayWidth(cell)))
       .join(GAP)
@@ -32,10 +32,12 @@ export function formatTableToWidth(
 ): string[] {
   const table = formatTable(rows, header);
   if (table.every((line) => displayWidth(line) <= width)) return table;
-  const longest = Math.max(...header.map(displayWidth));
+  const labelWidth = Math.max(...header.map(displayWidth));
   return rows.flatMap((row, index) => [
     ...(index === 0 ? [] : ['']),
-    ...row.flatMap((cell, column) => (cell === '' ? [] : [`${(header[column] ?? '').padEnd(longest)}${GAP}${cell}`])),
+    ...row.flatMap((cell, column) =>
+      cell === '' ? [] : [`${(header[column] ?? '').padEnd(labelWidth)}${GAP}${cell}`],
+    ),
   ]);
 }
 
@@ -58,22 +60,22 @@ export function wrapLines(text: string, width = 80, indent = ''): string[] {
   return lines;
 }
 
-/** Wraps text after `lead`, which may contain colour codes, and aligns the following lines with the text's start. */
-export function wrapWithHangingIndent(lead: string, text: string): string[] {
-  const indent = ' '.repeat(displayWidth(lead));
+/** Wraps text after `prefix`, which may contain colour codes, and aligns the following lines with the text's start. */
+export function wrapWithHangingIndent(prefix: string, text: string): string[] {
+  const indent = ' '.repeat(displayWidth(prefix));
   const [first = '', ...rest] = wrapLines(text, 80, indent);
-  return [`${lead}${first.trimStart()}`, ...rest];
+  return [`${prefix}${first.trimStart()}`, ...rest];
 }
 
 /** Formats a count with its noun: `1 lease`, `2 leases`. */
-export function formatCount(number: number, one: string, many: string): string {
-  return `${number} ${number === 1 ? one : many}`;
+export function formatCount(number: number, singular: string, plural: string): string {
+  return `${number} ${number === 1 ? singular : plural}`;
 }
 
 /** Returns `path` relative to `cwd` if it is inside that folder, otherwise unchanged. */
 export function formatRelativePath(cwd: string, path: string): string {
-  const near = relative(cwd, path);
-  return near === '' || near.startsWith('..') ? path : near;
+  const relativePath = relative(cwd, path);
+  return relativePath === '' || relativePath.startsWith('..') ? path : relativePath;
 }
 
 /** East Asian characters, which terminals display at double width. */

@@ -20,14 +20,14 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE----
  * `clearDefaultCaCertificates` leave Node without defaults.
  */
 export function loadDefaultCaCertificates(): readonly string[] {
-  const all = [
+  const certificates = [
     ...getCACertificates('bundled'),
     ...getCACertificates('extra'),
     ...loadSystemCaCertificates(process.env),
   ];
   // Most certificates appear twice. They are deduplicated by the end of their signature, which is much faster than
   // parsing them.
-  return [...new Map(all.map((one) => [one.trimEnd().slice(-120).replaceAll(/\s/g, ''), one])).values()];
+  return [...new Map(certificates.map((one) => [one.trimEnd().slice(-120).replaceAll(/\s/g, ''), one])).values()];
 }
 
 /**
@@ -38,11 +38,12 @@ function loadSystemCaCertificates(env: Readonly<Record<string, string | undefine
   if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: folders = '' } = env;
   const bundle =
-    (file === '' ? CA_BUNDLE_FILES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
-  const single = (folders === '' ? CA_FOLDERS : folders.split(':')).flatMap((folder) =>
+    (file === '' ? CA_BUNDLE_FILES : [file]).map(readPemCertificates).find((certificates) => certificates.length > 0) ??
+    [];
+  const certificateFiles = (folders === '' ? CA_FOLDERS : folders.split(':')).flatMap((folder) =>
     listCertificateFiles(folder, bundle.length > 0),
   );
-  return [...bundle, ...single.flatMap(readPemCertificates)];
+  return [...bundle, ...certificateFiles.flatMap(readPemCertificates)];
 }
 
 /**

@@ -22,8 +22,8 @@ export async function buildNameConstraints(
   names: readonly string[],
 ): Promise<ConstraintsExtension> {
   const [{ AsnConvert }, asn1] = await Promise.all([import('@peculiar/asn1-schema'), import('@peculiar/asn1-x509')]);
-  const subtrees = (all: readonly ConstructorParameters<typeof asn1.GeneralName>[0][]) =>
-    new asn1.GeneralSubtrees(all.map((one) => new asn1.GeneralSubtree({ base: new asn1.GeneralName(one) })));
+  const subtrees = (generalNames: readonly ConstructorParameters<typeof asn1.GeneralName>[0][]) =>
+    new asn1.GeneralSubtrees(generalNames.map((one) => new asn1.GeneralSubtree({ base: new asn1.GeneralName(one) })));
   const constraints = new asn1.NameConstraints({
     permittedSubtrees: subtrees([
       ...names.map((dNSName) => ({ dNSName })),

@@ -69,18 +69,18 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     this.#context = context;
     this.#login = login;
     const { lease } = secret;
-    const never = { firstDelayMs: Infinity };
+    const neverRenew = { firstDelayMs: Infinity };
     this.#tokenRenewer = new TokenOrLeaseRenewer({
       subject: `the token for ${engine.name}`,
       expiresAt: Date.now() + token.ttlMs,
-      ...(token.renewable ? {} : never),
+      ...(token.renewable ? {} : neverRenew),
       renew: (options) => renewOwnToken(token.session, token.ttlMs, options),
       warn: context.warn,
     });
     this.#leaseRenewer = new TokenOrLeaseRenewer({
       subject: `the lease of ${engine.name}`,
       expiresAt: lease.id === '' ? Infinity : lease.expires,
-      ...(lease.renewable && token.renewalObstacle === undefined ? {} : never),
+      ...(lease.renewable && token.renewalObstacle === undefined ? {} : neverRenew),
       renew: (options) => this.#renewLease(options),
       warn: context.warn,
     });
@@ -168,26 +168,26 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
    */
   async release(clearsKey: boolean): Promise<'gone' | 'kept' | 'unknown'> {
     this.stopRenewing();
-    const [isGone] = await Promise.all([
+    const [isTokenRevoked] = await Promise.all([
       revokeAndWipeLeaseToken(this.token),
       clearsKey ? this.#engine.key?.clear() : undefined,
     ]);
     await this.#login.release();
-    return this.token.revoke === undefined ? 'kept' : isGone ? 'gone' : 'unknown';
+    return this.token.revoke === undefined ? 'kept' : isTokenRevoked ? 'gone' : 'unknown';
   }
 
   /**
    * Adds a `recheck` to a failed revocation, which retries it at the end of the run.
-   * @param revoked builds the result if the retry succeeds.
+   * @param describeRevoked builds the result if the retry succeeds.
    */
   withRecheck(
     revocation: RevocationResult,
-    revoked: (outcome: ConfirmedLeaseRevocation) => RevocationResult,
+    describeRevoked: (outcome: ConfirmedLeaseRevocation) => RevocationResult,
   ): RevocationResult {
     const [{ session }, { id }] = [this.#context.login, this.secret.lease];
     const recheck = async (): Promise<RevocationResult> => {
       const outcome = await revokeLease([session], id, { timeoutMs: RECHECK_TIMEOUT_MS });
-      return 'at' in outcome ? revoked(outcome) : revocation;
+      return 'at' in outcome ? describeRevoked(outcome) : revocation;
     };
     return { ...revocation, recheck };
   }
@@ -202,11 +202,13 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     const { lease } = this.secret;
     const expiresAt = outlivesLease ? lease.expires : Math.max(lease.expires, this.#leaseRenewer.expiresAt);
     const credential = { subject, facts: { lease: lease.id, ...facts }, expiresAt };
-    const revoked = (): RevocationResult => {
+    const describeRevoked = (): RevocationResult => {
       const result = !outlivesLease || (expiresAt < Date.now() ? 'expired' : 'expires');
       return describeRevocation(credential, { result });
     };
-    return 'at' in outcome ? revoked() : this.withRecheck(describeRevocation(credential, outcome), revoked);
+    return 'at' in outcome
+      ? describeRevoked()
+      : this.withRecheck(describeRevocation(credential, outcome), describeRevoked);
   }
 
   async #renewLease(options: VaultRequestOptions): Promise<RenewalResult> {

@@ -11,27 +11,27 @@ const MAX_VARIABLE_BYTES = 128 * 1024;
  * or contains a NUL byte.
  */
 export function buildChildProcessEnvironment(
-  callers: Readonly<Record<string, string>>,
+  inherited: Readonly<Record<string, string>>,
   credentials: readonly Pick<JobCredential, 'name' | 'variables' | 'overriddenBy'>[],
   plain: ReadonlyMap<string, string> = new Map(),
   onIgnored?: (name: string) => void,
 ): Record<string, string> {
-  const added = new Map<string, string>();
+  const credentialVariables = new Map<string, string>();
   for (const credential of credentials) {
     for (const [name, value] of credential.variables) {
-      if (added.has(name) && added.get(name) !== value) {
+      if (credentialVariables.has(name) && credentialVariables.get(name) !== value) {
         throw new QuorateError('usage', `${credential.name} and another credential would both set ${name}`, {
           hint: 'Rename the variables of one credential, for example with prefix=. See quorate help exec.',
         });
       }
-      added.set(name, value);
+      credentialVariables.set(name, value);
     }
   }
   const removed = new Set(credentials.flatMap(({ overriddenBy = [] }) => overriddenBy));
-  const requested = new Map([...[...plain].filter(([name]) => !removed.has(name)), ...added]);
+  const requested = new Map([...[...plain].filter(([name]) => !removed.has(name)), ...credentialVariables]);
   for (const [name, value] of plain) if (requested.get(name) !== value) onIgnored?.(name);
   for (const [name, value] of requested) assertFitsVariable(name, value);
-  return Object.fromEntries([...Object.entries(callers).filter(([name]) => !removed.has(name)), ...requested]);
+  return Object.fromEntries([...Object.entries(inherited).filter(([name]) => !removed.has(name)), ...requested]);
 }
 
 function assertFitsVariable(name: string, value: string): void {

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
-import type { OrphanGuard } from '../core/programs/kill-orphaned-child.ts';
+import type { ChildWatchdog } from '../core/programs/kill-orphaned-child.ts';
 import { isForegroundProcess } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 
@@ -23,21 +23,21 @@ export class SupervisedProgram {
    */
   readonly ended: Promise<ChildJobExit>;
   readonly #warn: (text: string) => void;
-  readonly #gone = new AbortController();
+  readonly #exitController = new AbortController();
   #isStopping = false;
   #isTerminated = false;
   #killedAt = Infinity;
 
-  constructor(job: ChildJob, guard: OrphanGuard, warn: (text: string) => void) {
+  constructor(job: ChildJob, guard: ChildWatchdog, warn: (text: string) => void) {
     this.job = job;
     this.#warn = warn;
-    this.ended = job.ended.then(async (end) => {
+    this.ended = job.ended.then(async (exit) => {
       // After Ctrl-C, the program's exit may be seen before quorate's own SIGINT.
       await setImmediate();
-      if (this.#isStopping || end.signal !== null) await this.#awaitOthers();
+      if (this.#isStopping || exit.signal !== null) await this.#awaitChildProcesses();
       guard.dismiss();
-      this.#gone.abort();
-      return end;
+      this.#exitController.abort();
+      return exit;
     });
   }
 
@@ -46,7 +46,7 @@ export class SupervisedProgram {
    * the program alone, because SIGHUP or SIGUSR1 would kill its workers.
    */
   forward(signal: NodeJS.Signals): void {
-    if (!STOP_SIGNALS.has(signal) || this.#gone.signal.aborted) {
+    if (!STOP_SIGNALS.has(signal) || this.#exitController.signal.aborted) {
       this.job.kill(signal);
       return;
     }
@@ -59,7 +59,7 @@ export class SupervisedProgram {
 
   /** Sends SIGTERM to all processes unless it was already sent, and SIGKILL at `killAt`. */
   stop(killAt: number, killWarning: string): void {
-    if (this.#gone.signal.aborted) return;
+    if (this.#exitController.signal.aborted) return;
     if (!this.#isTerminated) this.forward('SIGTERM');
     void this.after(killAt - Date.now(), () => {
       if (this.#killedAt !== Infinity) return;
@@ -71,11 +71,11 @@ export class SupervisedProgram {
 
   /** Runs `action` after a delay, unless the program has ended by then. */
   async after(delayMs: number, action: () => void): Promise<void> {
-    await systemClock.sleep(delayMs, this.#gone.signal);
-    if (!this.#gone.signal.aborted) action();
+    await systemClock.sleep(delayMs, this.#exitController.signal);
+    if (!this.#exitController.signal.aborted) action();
   }
 
-  async #awaitOthers(): Promise<void> {
+  async #awaitChildProcesses(): Promise<void> {
     const { group } = this.job;
     if (!group.isRunning()) return;
     // A shell's background processes ignore SIGINT.

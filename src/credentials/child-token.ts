@@ -79,10 +79,10 @@ async function requestChild(
   // Without a role, the child inherits the parent's policies, including `default`, which lets it renew itself.
   const policies = tokenRole === undefined ? {} : { no_default_policy: true, policies: [tokenRole] };
   const body = { ttl: `${Math.ceil(ttlMs / 1000)}s`, renewable: true, display_name: 'quorate-db', ...policies };
-  const reply = await parent.request(method, path, body, { ...options, repeatable: true });
-  if (isForbidden(reply)) return 'forbidden';
-  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
-  const { client_token: text, lease_duration: seconds = 0, accessor } = getResponseSection(reply, 'auth');
+  const response = await parent.request(method, path, body, { ...options, repeatable: true });
+  if (isForbidden(response)) return 'forbidden';
+  if (response.status !== 200) throw toResponseError('the server', `POST ${path}`, response);
+  const { client_token: text, lease_duration: seconds = 0, accessor } = getResponseSection(response, 'auth');
   if (typeof text !== 'string')
     throw new QuorateError('server-response', `the response from ${path} contains no token`);
   const child = createChildTokenHandle(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
@@ -104,19 +104,19 @@ async function requestChild(
 }
 
 /** Batch tokens and tokens with a use limit cannot have children (OpenBao 2.7.2, Vault 1.14.0). */
-const isForbidden = (reply: VaultResponse): boolean =>
-  (reply.status === 403 && !isInvalidTokenResponse(reply)) ||
-  (reply.status === 400 &&
-    reply.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
+const isForbidden = (response: VaultResponse): boolean =>
+  (response.status === 403 && !isInvalidTokenResponse(response)) ||
+  (response.status === 400 &&
+    response.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
 
 /**
  * Revokes a token if it is dedicated to one lease, and wipes it.
  * @returns whether the revocation is confirmed.
  */
 export async function revokeAndWipeLeaseToken(token: LeaseOwnerToken): Promise<boolean> {
-  const isGone = (await token.revoke?.()) ?? false;
+  const isRevoked = (await token.revoke?.()) ?? false;
   await token.close();
-  return isGone;
+  return isRevoked;
 }
 
 /**
@@ -149,14 +149,14 @@ export async function createChildToken(
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw agentForcesTokenError('an idempotency key');
+  if (child === 'substituted') throw forcedAgentTokenError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function agentForcesTokenError(feature: string): QuorateError {
+export function forcedAgentTokenError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,
@@ -201,8 +201,8 @@ export async function selectLeaseOwnerToken(
 
   if (child === 'forbidden' && uses === 0 && !isBatch && !isRoot && may('tokenCreate')) {
     const renewable = may('tokenRenewSelf');
-    const plain = { tokenRole: undefined, ttlMs: renewable ? ttlMs : MAX_TOKEN_TTL_MS };
-    child = await requestChild(login.session, plain, options);
+    const requestWithoutRole = { tokenRole: undefined, ttlMs: renewable ? ttlMs : MAX_TOKEN_TTL_MS };
+    child = await requestChild(login.session, requestWithoutRole, options);
     if (typeof child !== 'string') return { ...child, renewable, renewalObstacle };
   }
   if (may('revokeLease')) {
@@ -210,17 +210,17 @@ export async function selectLeaseOwnerToken(
     return { ...useLoginTokenAsLeaseOwner(login.session), renewalObstacle };
   }
   if (!login.own || isBatch || child === 'substituted') return undefined;
-  const second = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
+  const secondLogin = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
     // A secret ID may be valid for one login only.
     if (!isQuorateError(error, 'denied')) throw error;
   });
-  if (second === undefined) return undefined;
-  if (finalExpiry !== undefined) second.renewer.stop(finalExpiry);
+  if (secondLogin === undefined) return undefined;
+  if (finalExpiry !== undefined) secondLogin.renewer.stop(finalExpiry);
   return {
-    ...useLoginTokenAsLeaseOwner(second.session),
+    ...useLoginTokenAsLeaseOwner(secondLogin.session),
     renewalObstacle,
-    revoke: () => tryRevokeOwnToken(second.session, second.accessor),
-    close: () => second.release(),
+    revoke: () => tryRevokeOwnToken(secondLogin.session, secondLogin.accessor),
+    close: () => secondLogin.release(),
   };
 }
 
@@ -246,14 +246,14 @@ interface TokenAbilities {
 
 async function inspectToken(session: VaultTokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
   const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));
-  const [token, reply] = await Promise.all([
+  const [token, response] = await Promise.all([
     lookUpOwnToken(session, options),
     session.request(...apiCall('capabilitiesSelf'), { paths }, { ...options, repeatable: true }),
   ]);
   const may = (name: CheckedEndpoint): boolean => {
-    const capabilities = getResponseData(reply)[endpointPath(name)];
+    const capabilities = getResponseData(response)[endpointPath(name)];
     // A token that cannot query its capabilities probably lacks the default policy, which also allows renew-self.
-    if (reply.status !== 200 || !Array.isArray(capabilities)) return name !== 'tokenRenewSelf';
+    if (response.status !== 200 || !Array.isArray(capabilities)) return name !== 'tokenRenewSelf';
     return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
   };
   const [seconds, uses] = [Number(token['ttl'] ?? 0), Number(token['num_uses'] ?? 0)];

@@ -10,7 +10,7 @@ const REVOKED_GRACE_MS = 5_000;
 export class CredentialExpiryMonitor {
   readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
-  readonly #announced = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
+  readonly #reportedStages = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
 
   constructor({ onExpiry }: CredentialReplacementPolicy, warn: (text: string) => void) {
     this.#onExpiry = onExpiry;
@@ -22,28 +22,28 @@ export class CredentialExpiryMonitor {
     const { credential, replacement, expiresAt } = slot;
     if (now < slot.drainsAt) {
       // A renewal may have succeeded after a warning.
-      this.#announced.delete(credential);
+      this.#reportedStages.delete(credential);
       return undefined;
     }
     if (replacement !== undefined && !slot.isReplacementFailing) {
       // The replacement has just started, or is queued behind another. It may succeed, so do not terminate the program
       // yet.
-      if (now < expiresAt || this.#announced.get(credential) === 'overdue') return undefined;
-      this.#announced.set(credential, 'overdue');
+      if (now < expiresAt || this.#reportedStages.get(credential) === 'overdue') return undefined;
+      this.#reportedStages.set(credential, 'overdue');
       this.#warn(`${slot.describe()}, and its replacement is not ready yet`);
       return undefined;
     }
     const stage = now < expiresAt ? 'ending' : 'ended';
-    const state = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
+    const description = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
     if (replacement === undefined ? this.#onExpiry !== 'ignore' : this.#onExpiry === 'term') {
-      this.#warn(`${state}: asking the program to terminate`);
+      this.#warn(`${description}: asking the program to terminate`);
       return stage === 'ending' ? Math.max(expiresAt, now + MIN_KILL_DELAY_MS) : now + REVOKED_GRACE_MS;
     }
     // Before the expiry, the warning about the failed replacement is enough.
-    if (this.#announced.get(credential) === stage || (replacement !== undefined && stage === 'ending'))
+    if (this.#reportedStages.get(credential) === stage || (replacement !== undefined && stage === 'ending'))
       return undefined;
-    this.#announced.set(credential, stage);
-    this.#warn(`${state}; the program continues without a valid credential`);
+    this.#reportedStages.set(credential, stage);
+    this.#warn(`${description}; the program continues without a valid credential`);
     return undefined;
   }
 }

@@ -47,7 +47,7 @@ export interface IdempotencyEntry {
 }
 
 /** An entry with its KV version, which is 0 if the entry was never written. */
-export interface IdempotencyEntryWithKvVersion {
+export interface VersionedIdempotencyEntry {
   readonly version: number;
   readonly entry: IdempotencyEntry | undefined;
 }
@@ -57,29 +57,33 @@ const SETUP_HINT =
 
 /** Storage for one idempotency key of one entity. A token can read and write only its own entity's entries. */
 export class IdempotencyStore {
-  readonly #caller: VaultRequester;
+  readonly #requester: VaultRequester;
   readonly #entity: string;
-  readonly #place: KvV2Location;
+  readonly #location: KvV2Location;
   readonly #hint: string;
 
-  private constructor(caller: VaultRequester, entity: string, path: string, hint: string) {
-    this.#caller = caller;
+  private constructor(requester: VaultRequester, entity: string, path: string, hint: string) {
+    this.#requester = requester;
     this.#entity = entity;
-    this.#place = { mount: STORE_MOUNTS.kv, path, hint };
+    this.#location = { mount: STORE_MOUNTS.kv, path, hint };
     this.#hint = hint;
   }
 
   /**
    * Opens the entry of an idempotency key.
-   * @param of the key and its purpose. They may be sensitive, so only their hash is stored.
+   * @param keyParts the key and its purpose. They may be sensitive, so only their hash is stored.
    * @param hint the error hint for a missing store.
    * @throws QuorateError `usage` if the token has no entity (it was not issued by an auth method).
    */
-  static async open(caller: VaultRequester, of: readonly string[], hint = SETUP_HINT): Promise<IdempotencyStore> {
+  static async open(
+    requester: VaultRequester,
+    keyParts: readonly string[],
+    hint = SETUP_HINT,
+  ): Promise<IdempotencyStore> {
     const [method, path] = apiCall('tokenLookupSelf');
-    const reply = await caller.request(method, path);
-    if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply);
-    const entity = getResponseData(reply)['entity_id'];
+    const response = await requester.request(method, path);
+    if (response.status !== 200) throw toResponseError('the server', `GET ${path}`, response);
+    const entity = getResponseData(response)['entity_id'];
     if (typeof entity !== 'string' || entity === '') {
       throw new QuorateError(
         'usage',
@@ -89,18 +93,18 @@ export class IdempotencyStore {
         },
       );
     }
-    const name = createHash('sha256').update(JSON.stringify(of)).digest('hex');
-    return new IdempotencyStore(caller, entity, `${entity}/${name}`, hint);
+    const name = createHash('sha256').update(JSON.stringify(keyParts)).digest('hex');
+    return new IdempotencyStore(requester, entity, `${entity}/${name}`, hint);
   }
 
   /** @throws QuorateError as `readKvV2Entry`. */
-  async read(): Promise<IdempotencyEntryWithKvVersion> {
-    const { version, data } = await readKvV2Entry(this.#caller, this.#place);
+  async read(): Promise<VersionedIdempotencyEntry> {
+    const { version, data } = await readKvV2Entry(this.#requester, this.#location);
     if (data === undefined) return { version, entry: undefined };
     const { state, claim, box } = data as ResponseFields;
-    const known = state === 'claimed' || state === 'issued' || state === 'ended';
-    if (!known || typeof claim !== 'string' || typeof box !== 'string') {
-      throw new QuorateError('server-response', `${this.#place.path} contains data that quorate did not write`);
+    const isValidState = state === 'claimed' || state === 'issued' || state === 'ended';
+    if (!isValidState || typeof claim !== 'string' || typeof box !== 'string') {
+      throw new QuorateError('server-response', `${this.#location.path} contains data that quorate did not write`);
     }
     return { version, entry: { state, claim, box } };
   }
@@ -111,7 +115,7 @@ export class IdempotencyStore {
    * @returns false if another job wrote first.
    */
   async replace(version: number, entry: IdempotencyEntry): Promise<boolean> {
-    return checkAndSetKvV2Entry(this.#caller, this.#place, version, entry);
+    return checkAndSetKvV2Entry(this.#requester, this.#location, version, entry);
   }
 
   /**
@@ -122,10 +126,10 @@ export class IdempotencyStore {
     const plaintext = Secret.fromText(Buffer.from(JSON.stringify(content)).toString('base64'));
     try {
       const path = `${STORE_MOUNTS.transit}/encrypt/${this.#entity}`;
-      const reply = await this.#caller.request('POST', path, { plaintext }, { repeatable: true });
-      const { ciphertext: box } = getResponseData(reply);
-      if (reply.status !== 200 || typeof box !== 'string')
-        throw toResponseError('the server', `POST ${path}`, reply, this.#hint);
+      const response = await this.#requester.request('POST', path, { plaintext }, { repeatable: true });
+      const { ciphertext: box } = getResponseData(response);
+      if (response.status !== 200 || typeof box !== 'string')
+        throw toResponseError('the server', `POST ${path}`, response, this.#hint);
       return box;
     } finally {
       plaintext.wipe();
@@ -138,10 +142,10 @@ export class IdempotencyStore {
    */
   async unseal(box: string): Promise<ResponseFields> {
     const path = `${STORE_MOUNTS.transit}/decrypt/${this.#entity}`;
-    const reply = await this.#caller.request('POST', path, { ciphertext: box }, { repeatable: true });
-    const { plaintext: text } = getResponseData(reply);
-    if (reply.status !== 200 || typeof text !== 'string')
-      throw toResponseError('the server', `POST ${path}`, reply, this.#hint);
+    const response = await this.#requester.request('POST', path, { ciphertext: box }, { repeatable: true });
+    const { plaintext: text } = getResponseData(response);
+    if (response.status !== 200 || typeof text !== 'string')
+      throw toResponseError('the server', `POST ${path}`, response, this.#hint);
     try {
       return JSON.parse(Buffer.from(text, 'base64').toString()) as ResponseFields;
     } catch {

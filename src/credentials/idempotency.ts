@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core
 import { computeBackoffMs, systemClock } from '../core/retry.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
-import { type IdempotencyEntry, IdempotencyStore, type IdempotencyEntryWithKvVersion } from './idempotency-store.ts';
+import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
 import type { SecretsEngineRoleRequest } from './parse-role-option.ts';
 
 type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
@@ -45,15 +45,15 @@ export class IdempotencyKey {
     signal?: AbortSignal,
   ): Promise<(Omit<IdempotencyEntry, 'box'> & { content: ResponseFields }) | undefined> {
     const store = (this.#store ??= await this.#open());
-    let stored: IdempotencyEntryWithKvVersion = await store.read();
-    for (let since = Date.now(); stored.entry?.state === 'claimed' && Date.now() - since < waitMs;) {
+    let stored: VersionedIdempotencyEntry = await store.read();
+    for (let unchangedSince = Date.now(); stored.entry?.state === 'claimed' && Date.now() - unchangedSince < waitMs;) {
       await systemClock.sleep(POLL_INTERVAL_MS, signal);
       if (signal?.aborted === true) {
         throw new QuorateError('cancelled', 'cancelled while waiting for another job with the same idempotency key');
       }
       const { version } = stored;
       stored = await store.read();
-      if (stored.version !== version) since = Date.now();
+      if (stored.version !== version) unchangedSince = Date.now();
     }
     this.#version = stored.version;
     const { entry } = stored;
@@ -128,14 +128,14 @@ export async function issueCredentialIdempotently<T>(
   issuance: IdempotentIssuanceCallbacks<T>,
 ): Promise<T> {
   const { signal } = issuance;
-  for (let [round, lostReplies] = [0, 0]; round < MAX_ROUNDS + lostReplies; round += 1) {
+  for (let [round, lostResponses] = [0, 0]; round < MAX_ROUNDS + lostResponses; round += 1) {
     const stored = await key?.read(issuance.claimWaitMs, signal);
     const restored = stored?.state === 'issued' ? await issuance.restore(stored.content) : undefined;
     if (restored !== undefined) return restored;
 
-    const continued = stored?.state === 'claimed' ? await issuance.takeOver?.(stored.content) : undefined;
-    const claim = continued ?? (await issuance.claim());
-    let id = continued === undefined ? '' : stored?.claim;
+    const resumedAttempt = stored?.state === 'claimed' ? await issuance.takeOver?.(stored.content) : undefined;
+    const claim = resumedAttempt ?? (await issuance.claim());
+    let id = resumedAttempt === undefined ? '' : stored?.claim;
     let credential: T;
     try {
       if (id === '' && key !== undefined && claim.content !== undefined) id = await key.write('claimed', claim.content);
@@ -149,9 +149,9 @@ export async function issueCredentialIdempotently<T>(
       // The next job need not wait for this claim.
       if (isRevoked && id !== '') await key?.clear();
       if (!isRevoked || !isQuorateError(error, 'credential-reply-lost')) throw error;
-      lostReplies += 1;
-      if (lostReplies === MAX_LOST_REPLIES) throw error;
-      await systemClock.sleep(computeBackoffMs(LOST_REPLY_BACKOFF, lostReplies), signal);
+      lostResponses += 1;
+      if (lostResponses === MAX_LOST_REPLIES) throw error;
+      await systemClock.sleep(computeBackoffMs(LOST_REPLY_BACKOFF, lostResponses), signal);
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted before a credential was issued');
       continue;
     }

@@ -8,7 +8,7 @@ import {
   useLoginTokenAsLeaseOwner,
   MAX_TOKEN_TTL_MS,
   selectLeaseOwnerToken,
-  agentForcesTokenError,
+  forcedAgentTokenError,
 } from './child-token.ts';
 import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
@@ -32,15 +32,15 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
       previous === undefined
         ? context.login.current.retain()
         : await logInForReplacement(context.login, lastLogin, previous.expiresAt, options);
-    const seen = { hasOwnToken: login.own };
+    const tokenState = { hasOwnToken: login.own };
     const createToken = async (): Promise<LeaseOwnerToken> => {
       if (key !== undefined && tokenRole !== undefined) {
-        seen.hasOwnToken = true;
+        tokenState.hasOwnToken = true;
         return createChildToken(login.session, { tokenRole, ttlMs }, options);
       }
       const token = await selectLeaseOwnerToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
       if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevokeError(engine.name);
-      seen.hasOwnToken ||= token?.revoke !== undefined;
+      tokenState.hasOwnToken ||= token?.revoke !== undefined;
       return token ?? useLoginTokenAsLeaseOwner(login.session);
     };
     try {
@@ -61,7 +61,7 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
       return new ActiveLease(engine, context, secret, token, login);
     } catch (error) {
       await login.release();
-      if (seen.hasOwnToken || !isQuorateError(error, 'credential-reply-lost')) throw error;
+      if (tokenState.hasOwnToken || !isQuorateError(error, 'credential-reply-lost')) throw error;
       throw new OrphanedLeaseError(error.code, error.message, { hint: error.hint });
     }
   };
@@ -76,7 +76,7 @@ async function resumeToken(
   if (token.secret === undefined) return token;
   try {
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(token.session, options)))
-      throw agentForcesTokenError('an idempotency key');
+      throw forcedAgentTokenError('an idempotency key');
     const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {

@@ -50,7 +50,7 @@ export async function requestLease(
   { method, path, body, role, lostHint = '' }: LeaseRequest,
   options: VaultRequestOptions,
 ): Promise<{ readonly reply: VaultResponse; readonly lease: Lease }> {
-  const lost = (cause: string): QuorateError =>
+  const lostResponseError = (cause: string): QuorateError =>
     new QuorateError('credential-reply-lost', `a credential for ${role} was requested, but ${cause}`, {
       hint: `${LOST_RESPONSE_HINT} ${lostHint}`.trim(),
     });
@@ -64,9 +64,11 @@ export async function requestLease(
     .catch((error: unknown) => {
       const isCancelled = isQuorateError(error, 'cancelled');
       if (!isSent || !(isCancelled || isNoResponseError(error))) throw error;
-      throw lost(isCancelled ? 'quorate was interrupted before the response arrived' : 'no response arrived');
+      throw lostResponseError(
+        isCancelled ? 'quorate was interrupted before the response arrived' : 'no response arrived',
+      );
     });
-  if (isGatewayError(reply)) throw lost(`a proxy responded with status ${reply.status}`);
+  if (isGatewayError(reply)) throw lostResponseError(`a proxy responded with status ${reply.status}`);
   return { reply, lease: readLease(reply, sentAt) };
 }
 
@@ -77,7 +79,7 @@ function readLease({ body }: VaultResponse, sentAt: number): Lease {
 }
 
 /** Translates a failed renewal into an engine's own error, if it has one. */
-export type LeaseRenewalErrorMapper = (reply: VaultResponse, id: string) => QuorateError | undefined;
+export type LeaseRenewalErrorMapper = (response: VaultResponse, id: string) => QuorateError | undefined;
 
 /**
  * Extends a lease to `increment` seconds from now, or to its maximum. 0 asks for the role's TTL.
@@ -93,13 +95,13 @@ export async function renewLease(
 ): Promise<{ readonly lease: Lease; readonly capped: boolean }> {
   const sentAt = Date.now();
   const body = { lease_id: id, increment };
-  const reply = await session.request(...apiCall('renewLease'), body, { ...options, repeatable: true });
-  if (isUnknownLease(reply)) throw unknownLeaseError(id);
-  if (reply.status === 400 && reply.errors.some((line) => /not renewable/i.test(line))) {
+  const response = await session.request(...apiCall('renewLease'), body, { ...options, repeatable: true });
+  if (isUnknownLease(response)) throw unknownLeaseError(id);
+  if (response.status === 400 && response.errors.some((line) => /not renewable/i.test(line))) {
     throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new credential.' });
   }
-  if (reply.status !== 200) throw explain?.(reply, id) ?? leaseRequestError('renew', reply);
-  const lease = { ...readLease(reply, sentAt), id };
+  if (response.status !== 200) throw explain?.(response, id) ?? leaseRequestError('renew', response);
+  const lease = { ...readLease(response, sentAt), id };
   // The server rounds to whole seconds.
   return { lease, capped: lease.ttl < increment - 1 };
 }
@@ -110,10 +112,10 @@ export async function lookUpLease(
   id: string,
   options?: VaultRequestOptions,
 ): Promise<LeaseState | undefined> {
-  const reply = await session.request(...apiCall('lookUpLease'), { lease_id: id }, { ...options, repeatable: true });
-  if (isUnknownLease(reply)) return undefined;
-  if (reply.status !== 200) throw leaseRequestError('lookup', reply);
-  const data = getResponseData(reply);
+  const response = await session.request(...apiCall('lookUpLease'), { lease_id: id }, { ...options, repeatable: true });
+  if (isUnknownLease(response)) return undefined;
+  if (response.status !== 200) throw leaseRequestError('lookup', response);
+  const data = getResponseData(response);
   return {
     id,
     issued: typeof data['issue_time'] === 'string' ? data['issue_time'] : '',
@@ -123,11 +125,11 @@ export async function lookUpLease(
   };
 }
 
-export function leaseRequestError(operation: 'renew' | 'lookup' | 'revoke', reply: VaultResponse): QuorateError {
+export function leaseRequestError(operation: 'renew' | 'lookup' | 'revoke', response: VaultResponse): QuorateError {
   const names = { renew: 'renewLease', lookup: 'lookUpLease', revoke: 'revokeLease' } as const;
   const path = endpointPath(names[operation]);
-  const hint = reply.status === 403 ? `The token needs: path "${path}" { capabilities = ["update"] }` : undefined;
-  return toResponseError('the server', `POST ${path}`, reply, hint);
+  const hint = response.status === 403 ? `The token needs: path "${path}" { capabilities = ["update"] }` : undefined;
+  return toResponseError('the server', `POST ${path}`, response, hint);
 }
 
 /**

@@ -24,7 +24,7 @@ export class AutoRenewedToken {
   readonly accessor: string | undefined;
   readonly renewer: TokenOrLeaseRenewer;
   readonly #warn: (text: string) => void;
-  #users = 1;
+  #referenceCount = 1;
 
   constructor({ session, own, accessor }: ClusterLoginResult, warn: (text: string) => void) {
     this.session = session;
@@ -55,13 +55,13 @@ export class AutoRenewedToken {
   }
 
   retain(): this {
-    this.#users += 1;
+    this.#referenceCount += 1;
     return this;
   }
 
   async release(): Promise<void> {
-    this.#users -= 1;
-    if (this.#users > 0) return;
+    this.#referenceCount -= 1;
+    if (this.#referenceCount > 0) return;
     this.renewer.stop();
     // A batch token has no accessor, and cannot be revoked.
     if (this.own && this.accessor !== undefined && !(await tryRevokeOwnToken(this.session, this.accessor))) {

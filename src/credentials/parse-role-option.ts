@@ -26,12 +26,12 @@ interface RoleOptionSyntax {
  */
 export function parseRoleOption(
   text: string,
-  { option, mount: usual, settings: known, lists = [], example }: RoleOptionSyntax,
+  { option, mount: defaultMount, settings: knownSettings, lists = [], example }: RoleOptionSyntax,
   warn?: (text: string) => void,
 ): SecretsEngineRoleRequest {
-  const [place = '', ...parts] = splitAtCommas(text);
-  const [, mount = usual, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(place) ?? [];
-  const hint = `For example ${option} ${example}${known.length === 0 ? '' : `. Settings: ${known.join(', ')}`}`;
+  const [rolePath = '', ...parts] = splitAtCommas(text);
+  const [, mount = defaultMount, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(rolePath) ?? [];
+  const hint = `For example ${option} ${example}${knownSettings.length === 0 ? '' : `. Settings: ${knownSettings.join(', ')}`}`;
   if (role === '' || !mount.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part))) {
     throw new QuorateError('usage', `${option} takes ROLE, or MOUNT/ROLE for a non-default mount`, {
       hint,
@@ -40,7 +40,7 @@ export function parseRoleOption(
   const settings = new Map<string, string[]>();
   for (const part of parts) {
     const [, name, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
-    if (name === undefined || value === undefined || !known.includes(name)) {
+    if (name === undefined || value === undefined || !knownSettings.includes(name)) {
       throw new QuorateError('usage', `${option} has an unknown or malformed setting; use ROLE,NAME=VALUE,...`, {
         hint,
       });
@@ -61,7 +61,7 @@ export const getRoleSetting = ({ settings }: SecretsEngineRoleRequest, name: str
   settings.get(name)?.at(-1);
 
 /** Reads a setting that names a variable. @throws QuorateError `usage`. */
-export function readVariableNameSetting(spec: SecretsEngineRoleRequest, name: string): string | undefined {
+export function readEnvVarNameSetting(spec: SecretsEngineRoleRequest, name: string): string | undefined {
   const value = getRoleSetting(spec, name);
   if (value === undefined || VARIABLE_NAME_PATTERN.test(value)) return value;
   throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not a valid variable name`, {

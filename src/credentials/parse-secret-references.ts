@@ -69,15 +69,15 @@ export function parseEnvValueWithSecretReferences(
 ): EnvValueWithSecretReferences | undefined {
   if (value.startsWith(SCHEME)) return [parseReference(name, value)];
   const parts: (string | SecretReference)[] = [];
-  let from = 0;
+  let offset = 0;
   for (const { index } of value.matchAll(/\{\{(?=\s*kv:\/\/)/g)) {
-    if (index < from) continue;
+    if (index < offset) continue;
     const end = value.indexOf('}}', index);
     if (end === -1) throw invalidReference(name, 'Close the secret reference with }}.');
-    parts.push(value.slice(from, index), parseReference(name, value.slice(index + 2, end).trim()));
-    from = end + 2;
+    parts.push(value.slice(offset, index), parseReference(name, value.slice(index + 2, end).trim()));
+    offset = end + 2;
   }
-  return parts.length === 0 ? undefined : [...parts, value.slice(from)];
+  return parts.length === 0 ? undefined : [...parts, value.slice(offset)];
 }
 
 function parseReference(name: string, address: string): SecretReference {
@@ -85,8 +85,8 @@ function parseReference(name: string, address: string): SecretReference {
   if (rest === undefined || Object.keys(settings ?? {}).some((key) => key !== 'version' && key !== 'isBase64')) {
     throw invalidReference(name, 'A kv:// reference accepts only the settings version=N and decode=base64.');
   }
-  const at = rest.includes('#') ? rest.indexOf('#') : rest.lastIndexOf('/');
-  const [path, field] = [rest.slice(0, Math.max(0, at)), rest.slice(at + 1)];
+  const separatorIndex = rest.includes('#') ? rest.indexOf('#') : rest.lastIndexOf('/');
+  const [path, field] = [rest.slice(0, Math.max(0, separatorIndex)), rest.slice(separatorIndex + 1)];
   if (isPath(path) && field !== '') return { path, field, name: undefined, ...settings };
   throw invalidReference(name, 'Write kv://MOUNT/PATH/FIELD, such as kv://secret/app/password.');
 }

@@ -25,7 +25,7 @@ const REMOVE_STALE_FOLDER_SCRIPT =
 export class PrivateFolder {
   readonly path: string;
   readonly #release: () => void;
-  #reserved = 0;
+  #reservedCount = 0;
 
   private constructor(path: string, release: () => void) {
     this.path = path;
@@ -41,43 +41,43 @@ export class PrivateFolder {
     env: Readonly<Record<string, string | undefined>>,
     warn?: (message: string) => void,
   ): Promise<PrivateFolder> {
-    const chosen = env['XDG_RUNTIME_DIR'] ?? '';
-    for (const base of [chosen, SHARED_MEMORY_FOLDER, tmpdir()]) {
+    const runtimeDir = env['XDG_RUNTIME_DIR'] ?? '';
+    for (const base of [runtimeDir, SHARED_MEMORY_FOLDER, tmpdir()]) {
       if (base === '') continue;
       const path = await mkdtemp(join(base, PREFIX)).catch(() => undefined);
       if (path === undefined) continue;
-      const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY_FOLDER) === true;
+      const isUsersChoice = base === runtimeDir && isTmpfs(SHARED_MEMORY_FOLDER) === true;
       if (!isUsersChoice && isTmpfs(base) !== true)
         warn?.('no tmpfs available: secret files are stored on disk until the program exits');
-      const warden = spawnDetachedScript(LOCK_AND_CLEANUP_SCRIPT, path);
+      const cleanupProcess = spawnDetachedScript(LOCK_AND_CLEANUP_SCRIPT, path);
       void removeStaleFolders(base, path);
-      return new PrivateFolder(path, () => warden.stdin?.end());
+      return new PrivateFolder(path, () => cleanupProcess.stdin?.end());
     }
     throw toFileError(tmpdir(), { code: 'EACCES' });
   }
 
   /** Returns a path for `write` that no other credential uses. */
   reserve(kind: string): string {
-    return join(this.path, `${kind}-${(this.#reserved += 1)}`);
+    return join(this.path, `${kind}-${(this.#reservedCount += 1)}`);
   }
 
   /**
    * Writes files with mode 0600 to a reserved path, atomically replacing its earlier files.
    * @throws QuorateError `file-missing`, `file-invalid`.
    */
-  async write(place: string, files: Readonly<Record<string, string | Uint8Array>>): Promise<void> {
+  async write(reservedPath: string, files: Readonly<Record<string, string | Uint8Array>>): Promise<void> {
     try {
-      const next = await mkdtemp(`${place}.`);
-      for (const [file, text] of Object.entries(files)) await replaceFile(join(next, file), text);
-      await symlink(next, `${next}.link`);
-      await rename(`${next}.link`, place);
+      const newFolder = await mkdtemp(`${reservedPath}.`);
+      for (const [file, text] of Object.entries(files)) await replaceFile(join(newFolder, file), text);
+      await symlink(newFolder, `${newFolder}.link`);
+      await rename(`${newFolder}.link`, reservedPath);
       // A process that has the old files open can still read them.
-      for (const other of await readdir(this.path)) {
-        const path = join(this.path, other);
-        if (path.startsWith(`${place}.`) && path !== next) await rm(path, { recursive: true, force: true });
+      for (const entry of await readdir(this.path)) {
+        const path = join(this.path, entry);
+        if (path.startsWith(`${reservedPath}.`) && path !== newFolder) await rm(path, { recursive: true, force: true });
       }
     } catch (error) {
-      throw isQuorateError(error) ? error : toFileError(place, error);
+      throw isQuorateError(error) ? error : toFileError(reservedPath, error);
     }
   }
 
@@ -97,14 +97,14 @@ function spawnDetachedScript(script: string, folder: string): ReturnType<typeof 
   return child;
 }
 
-async function removeStaleFolders(base: string, own: string): Promise<void> {
+async function removeStaleFolders(base: string, currentFolder: string): Promise<void> {
   // userInfo() fails for a user without an entry in /etc/passwd, which is common in containers.
   const uid = process.getuid?.();
   for (const name of await readdir(base).catch(() => [])) {
     const path = join(base, name);
-    if (!name.startsWith(PREFIX) || path === own) continue;
-    const found = await stat(path).catch(() => undefined);
-    if (found !== undefined && found.uid === uid && Date.now() - found.mtimeMs > MIN_STALE_FOLDER_AGE_MS)
+    if (!name.startsWith(PREFIX) || path === currentFolder) continue;
+    const stats = await stat(path).catch(() => undefined);
+    if (stats !== undefined && stats.uid === uid && Date.now() - stats.mtimeMs > MIN_STALE_FOLDER_AGE_MS)
       spawnDetachedScript(REMOVE_STALE_FOLDER_SCRIPT, path).stdin?.end();
   }
 }

@@ -57,15 +57,15 @@ export class ReplaceableCredential {
 
   readonly #provider: CredentialProvider;
   readonly #options: SlotOptions;
-  readonly #ending = new AbortController();
-  readonly #retiring = new Set<Promise<void>>();
+  readonly #endController = new AbortController();
+  readonly #pendingRevocations = new Set<Promise<void>>();
   readonly #revocations: RevocationResult[] = [];
-  #checking = new AbortController();
+  #checkController = new AbortController();
   /** Consecutive attempts that did not produce a replacement. */
   #failures = 0;
   #attemptStartedAt = Infinity;
   #notBefore = 0;
-  #reported = '';
+  #lastReportedCause = '';
   #replaced = 0;
   #omitted = 0;
 
@@ -73,7 +73,7 @@ export class ReplaceableCredential {
     this.#provider = provider;
     this.credential = credential;
     this.#options = options;
-    this.#begin();
+    this.#resetAndStartChecks();
   }
 
   get expiresAt(): number {
@@ -94,19 +94,19 @@ export class ReplaceableCredential {
     const { ttlMs } = this.credential.lifetime;
     // A credential renewed at half its TTL always has about half left, so the drain period must be shorter than that.
     const drainMs = Math.min(this.#options.policy.drainMs ?? Math.min(MAX_DEFAULT_DRAIN_MS, ttlMs / 4), 0.4 * ttlMs);
-    return this.#before(drainMs);
+    return this.#timeBeforeExpiry(drainMs);
   }
 
   /** The time of the next attempt to replace the credential; Infinity if none is planned. */
   get dueAt(): number {
     if (this.state === 'changed') return this.#notBefore;
-    return this.replacement === undefined ? Infinity : Math.max(this.#notBefore, this.#before(this.#leadMs));
+    return this.replacement === undefined ? Infinity : Math.max(this.#notBefore, this.#timeBeforeExpiry(this.#leadMs));
   }
 
   /** Whether the credential would soon cause another restart, and so should be replaced in the current restart. */
   get isNearlyDue(): boolean {
     const nearMs = this.#leadMs + 0.1 * this.credential.lifetime.ttlMs;
-    return this.replacement === 'restart' && this.#options.clock.now() >= this.#before(nearMs);
+    return this.replacement === 'restart' && this.#options.clock.now() >= this.#timeBeforeExpiry(nearMs);
   }
 
   /** Whether the last attempt to replace the credential has failed, or the current one hangs. */
@@ -120,7 +120,7 @@ export class ReplaceableCredential {
     return Math.min(this.#options.policy.drainMs ?? Infinity, 0.4 * lifetime.ttlMs);
   }
 
-  #before(ms: number): number {
+  #timeBeforeExpiry(ms: number): number {
     if (this.expiresAt === Infinity) return Infinity;
     return this.expiresAt - (ms === Infinity ? 0 : ms);
   }
@@ -152,7 +152,7 @@ export class ReplaceableCredential {
     if (this.state === 'current') {
       // After an outage a renewal may succeed, which makes the replacement unnecessary.
       await this.credential.lifetime.renew?.();
-      if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
+      if (clock.now() < this.#timeBeforeExpiry(this.#leadMs) && !this.isNearlyDue) {
         this.#failures = 0;
         return undefined;
       }
@@ -171,7 +171,7 @@ export class ReplaceableCredential {
         this.#record({ state: 'expires', facts: { lease: 'unknown', revoked: 'unknown' }, left: [error.message] });
       }
       if (!signal.aborted)
-        this.#fail(
+        this.#recordFailure(
           error.exit === EXIT.denied && error.hint !== undefined ? `${error.message}. ${error.hint}` : error.message,
         );
     }
@@ -183,14 +183,14 @@ export class ReplaceableCredential {
    * @param cause if given, is reported, and a retry is scheduled.
    */
   reject(next: JobCredential, cause?: string): void {
-    this.#retire(next, 0);
-    if (cause !== undefined) this.#fail(cause);
+    this.#scheduleRevocation(next, 0);
+    if (cause !== undefined) this.#recordFailure(cause);
   }
 
-  #fail(cause: string): void {
+  #recordFailure(cause: string): void {
     const { clock, warn } = this.#options;
-    if (cause !== this.#reported) warn(`${this.describe()}, and no replacement is available yet: ${cause}`);
-    this.#reported = cause;
+    if (cause !== this.#lastReportedCause) warn(`${this.describe()}, and no replacement is available yet: ${cause}`);
+    this.#lastReportedCause = cause;
     this.#failures += 1;
     const remainingMs = this.expiresAt - clock.now();
     const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
@@ -202,33 +202,33 @@ export class ReplaceableCredential {
   replace(next: JobCredential, overlaps: boolean): void {
     const { credential: old, expiresAt } = this;
     // Revoking each certificate just before it expires would only lengthen the CRL.
-    const retireAt = old.delivery === 'refreshed' ? expiresAt + 1 : expiresAt - EXPIRY_MARGIN_MS;
-    this.#retire(old, overlaps && expiresAt !== Infinity ? retireAt : 0);
+    const revokeAt = old.delivery === 'refreshed' ? expiresAt + 1 : expiresAt - EXPIRY_MARGIN_MS;
+    this.#scheduleRevocation(old, overlaps && expiresAt !== Infinity ? revokeAt : 0);
     this.credential = next;
     this.#replaced += 1;
-    this.#begin();
+    this.#resetAndStartChecks();
   }
 
-  #begin(): void {
-    [this.state, this.#failures, this.#reported] = ['current', 0, ''];
+  #resetAndStartChecks(): void {
+    [this.state, this.#failures, this.#lastReportedCause] = ['current', 0, ''];
     this.#notBefore = this.#options.clock.now() + MIN_REPLACEMENT_INTERVAL_MS;
-    this.#checking.abort();
-    this.#checking = new AbortController();
-    void this.#check(this.credential, this.#checking.signal);
+    this.#checkController.abort();
+    this.#checkController = new AbortController();
+    void this.#check(this.credential, this.#checkController.signal);
   }
 
   async #check({ name, check, changesAt = Infinity }: JobCredential, signal: AbortSignal): Promise<void> {
     if (check === undefined) return;
     const { clock, policy, warn, wake } = this.#options;
-    const isOver = (): boolean => signal.aborted;
-    for (let reported = '', overdue = 0; ;) {
+    const isAborted = (): boolean => signal.aborted;
+    for (let reported = '', overdueChecks = 0; ;) {
       const untilChange = changesAt - clock.now();
-      const delayMs = untilChange > 0 ? untilChange : computeBackoffMs(BACKOFF, (overdue += 1));
+      const delayMs = untilChange > 0 ? untilChange : computeBackoffMs(BACKOFF, (overdueChecks += 1));
       await clock.sleep(Math.min(policy.checkIntervalMs, delayMs), signal);
-      if (isOver()) return;
+      if (isAborted()) return;
       try {
         const state = await check(signal);
-        if (isOver()) return;
+        if (isAborted()) return;
         reported = '';
         if (state === 'current') continue;
         this.state = state;
@@ -236,7 +236,7 @@ export class ReplaceableCredential {
         return;
       } catch (error) {
         rethrowUnlessQuorateError(error);
-        if (isOver()) return;
+        if (isAborted()) return;
         if (error.message !== reported)
           warn(`could not check ${name}; the program keeps its current credential: ${error.message}`);
         reported = error.message;
@@ -244,33 +244,33 @@ export class ReplaceableCredential {
     }
   }
 
-  #retire(credential: JobCredential, at: number): void {
+  #scheduleRevocation(credential: JobCredential, revokeAt: number): void {
     const { clock } = this.#options;
-    const { signal } = this.#ending;
-    const retire = async (): Promise<void> => {
-      while (clock.now() < at && !signal.aborted) await clock.sleep(at - clock.now(), signal);
+    const { signal } = this.#endController;
+    const revokeWhenDue = async (): Promise<void> => {
+      while (clock.now() < revokeAt && !signal.aborted) await clock.sleep(revokeAt - clock.now(), signal);
       this.#record(await credential.revoke({ isLast: false }));
     };
-    const retiring = retire().finally(() => this.#retiring.delete(retiring));
-    this.#retiring.add(retiring);
+    const pendingRevocation = revokeWhenDue().finally(() => this.#pendingRevocations.delete(pendingRevocation));
+    this.#pendingRevocations.add(pendingRevocation);
   }
 
   #record(revocation: RevocationResult): void {
     if (this.#revocations.push(revocation) <= MAX_REPORTED_REVOCATIONS) return;
     // Never drop failures. Drop `proved` entries first and keep the latest `expires` ones, so the receipt stays
     // unproved.
-    const oldest = (wanted: RevocationResult['state']): number =>
-      this.#revocations.findIndex(({ state }) => state === wanted);
-    const index = oldest('proved') >= 0 ? oldest('proved') : oldest('expires');
+    const findOldestIndex = (targetState: RevocationResult['state']): number =>
+      this.#revocations.findIndex(({ state }) => state === targetState);
+    const index = findOldestIndex('proved') >= 0 ? findOldestIndex('proved') : findOldestIndex('expires');
     if (index >= 0) this.#omitted += this.#revocations.splice(index, 1).length;
   }
 
   /** Revokes the current credential and all earlier ones. Throws only on a bug. */
   async end(program: ChildJobExit | undefined): Promise<CredentialRevocationReport> {
-    this.#checking.abort();
-    this.#ending.abort();
+    this.#checkController.abort();
+    this.#endController.abort();
     const { kind, name, delivery } = this.credential;
-    const [last] = await Promise.all([this.credential.revoke({ isLast: true, program }), ...this.#retiring]);
+    const [last] = await Promise.all([this.credential.revoke({ isLast: true, program }), ...this.#pendingRevocations]);
     const earlier = await Promise.all(this.#revocations.map(async (one) => (await one.recheck?.()) ?? one));
     return { kind, name, delivery, revocations: [...earlier, last], replaced: this.#replaced, omitted: this.#omitted };
   }

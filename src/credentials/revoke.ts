@@ -67,9 +67,14 @@ export function describeRevocation(
       left: [`could not confirm that ${subject} is revoked: ${outcome.error.message}. It expires at ${expires}`],
     };
   }
-  const described = { ...facts, expires, revoked: outcome.result };
-  if (outcome.result === true || outcome.result === 'expired') return { state: 'proved', facts: described, left: [] };
-  return { state: 'expires', facts: described, left: [`${subject} cannot be revoked, and is valid until ${expires}`] };
+  const receiptFacts = { ...facts, expires, revoked: outcome.result };
+  if (outcome.result === true || outcome.result === 'expired')
+    return { state: 'proved', facts: receiptFacts, left: [] };
+  return {
+    state: 'expires',
+    facts: receiptFacts,
+    left: [`${subject} cannot be revoked, and is valid until ${expires}`],
+  };
 }
 
 export interface ConfirmedLeaseRevocation {
@@ -102,10 +107,10 @@ export async function revokeLease(
   { timeoutMs, onError, isRefusal = () => false }: LeaseRevokeOptions,
 ): Promise<ConfirmedLeaseRevocation | LeaseRevocationFailure> {
   let refusals = 0;
-  let permitted: VaultRequester | undefined;
+  let lastSession: VaultRequester | undefined;
   const attempt = async (options: VaultRequestOptions): Promise<void> => {
     for (const session of sessions) {
-      permitted = session;
+      lastSession = session;
       try {
         await revokeLeaseOnce(session, id, options);
         return;
@@ -127,7 +132,7 @@ export async function revokeLease(
   if (error.code === 'server-error') {
     // Queue an asynchronous revocation. The server retries it for some minutes, and lists the lease as overdue.
     const options = { timeout: QUEUE_TIMEOUT_MS, repeatable: true };
-    await permitted
+    await lastSession
       ?.request(...apiCall('revokeLease'), { lease_id: id, sync: false }, options)
       .catch(rethrowUnlessQuorateError);
   }
@@ -135,10 +140,10 @@ export async function revokeLease(
 }
 
 async function revokeLeaseOnce(session: VaultRequester, id: string, options: VaultRequestOptions): Promise<void> {
-  const reply = await session.request(...apiCall('revokeLease'), { lease_id: id, sync: true }, options);
+  const response = await session.request(...apiCall('revokeLease'), { lease_id: id, sync: true }, options);
   // The lookup decides the outcome, regardless of the revocation's response.
   if ((await lookUpLease(session, id, options)) === undefined) return;
-  if (reply.status >= 400) throw leaseRequestError('revoke', reply);
+  if (response.status >= 400) throw leaseRequestError('revoke', response);
   throw new QuorateError('server-error', 'the server accepted the revocation, but still has the lease');
 }
 

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
-import { type OrphanGuard, startOrphanGuard } from '../core/programs/kill-orphaned-child.ts';
+import { type ChildWatchdog, startChildWatchdog } from '../core/programs/kill-orphaned-child.ts';
 import { systemClock } from '../core/retry.ts';
 import type { JobCredential, CredentialProvider } from './credential.ts';
 import { CredentialExpiryMonitor, MIN_KILL_DELAY_MS } from './expiry-monitor.ts';
@@ -13,7 +13,7 @@ import {
   type CredentialRevocationReport,
 } from './replaceable-credential.ts';
 
-type StartJob = (guard: OrphanGuard) => Promise<ChildJob>;
+type StartJob = (guard: ChildWatchdog) => Promise<ChildJob>;
 
 export interface CredentialRunRequest {
   readonly providers: readonly CredentialProvider[];
@@ -26,7 +26,7 @@ export interface CredentialRunRequest {
   /** Called before the program can see the values. */
   readonly mask: (secrets: readonly string[]) => Promise<void>;
   /** Runs after the program has exited, while signals are still forwarded. */
-  readonly afterExit?: ((job: ChildJob, end: ChildJobExit) => Promise<void>) | undefined;
+  readonly afterExit?: ((job: ChildJob, exit: ChildJobExit) => Promise<void>) | undefined;
   readonly takeSignals: (handler: (signal: NodeJS.Signals) => void) => () => void;
   /** Aborted by a signal before the program starts, and when the run ends. */
   readonly cancelling: AbortController;
@@ -65,9 +65,9 @@ class Runner {
   readonly #request: CredentialRunRequest;
   readonly #slots: ReplaceableCredential[] = [];
   /** Aborted when the program has exited and will not be restarted, or is being terminated. */
-  readonly #ending = new AbortController();
+  readonly #endController = new AbortController();
   readonly #earlySignals: NodeJS.Signals[] = [];
-  #waking = new AbortController();
+  #wakeController = new AbortController();
   #program: SupervisedProgram | undefined;
   #isRestarting = false;
   /** Whether the user has asked the program to stop, so that it must not be restarted. */
@@ -75,7 +75,7 @@ class Runner {
 
   constructor(request: CredentialRunRequest) {
     this.#request = request;
-    setMaxListeners(0, request.cancelling.signal, this.#ending.signal);
+    setMaxListeners(0, request.cancelling.signal, this.#endController.signal);
   }
 
   async run(): Promise<CredentialRunResult> {
@@ -85,12 +85,12 @@ class Runner {
     });
     try {
       let program: SupervisedProgram;
-      let end: ChildJobExit;
+      let exit: ChildJobExit;
       try {
         await this.#issueAll();
         program = await this.#supervise(await this.#start(await this.#prepare([]), this.#credentials([])));
-        end = await program.ended;
-        await afterExit?.(program.job, end);
+        exit = await program.ended;
+        await afterExit?.(program.job, exit);
       } catch (error) {
         throw await this.#abort(error);
       }
@@ -98,7 +98,7 @@ class Runner {
       if (this.#slots.some(({ credential }) => credential.kind !== 'kv') && program.job.group.isRunning(false)) {
         warn('the program left processes running; their credentials are being revoked');
       }
-      return { program: end, ended, reports: await Promise.all(this.#slots.map((slot) => slot.end(end))) };
+      return { program: exit, ended, reports: await Promise.all(this.#slots.map((slot) => slot.end(exit))) };
     } finally {
       cancelling.abort();
       releaseSignals();
@@ -135,7 +135,7 @@ class Runner {
   async #issueAll(): Promise<void> {
     const { providers, policy, cancelling, warn } = this.#request;
     const wake = (): void => {
-      this.#waking.abort();
+      this.#wakeController.abort();
     };
     const errors: unknown[] = [];
     const credentials = await Promise.all(
@@ -159,12 +159,14 @@ class Runner {
     const failed = listFailedRevocations(reports);
     if (failed.length === 0 || !isQuorateError(error)) return error;
     this.#request.warn(error.message);
-    const left = failed.flatMap((revocation) => revocation.left).join('; ');
-    return new QuorateError('lease-unrevoked', `the program is not running, but ${left}`);
+    const remainingAccess = failed.flatMap((revocation) => revocation.left).join('; ');
+    return new QuorateError('lease-unrevoked', `the program is not running, but ${remainingAccess}`);
   }
 
   #credentials(replacements: readonly Replacement[]): readonly JobCredential[] {
-    return this.#slots.map((slot) => replacements.find((one) => one.slot === slot)?.next ?? slot.credential);
+    return this.#slots.map(
+      (slot) => replacements.find((replacement) => replacement.slot === slot)?.next ?? slot.credential,
+    );
   }
 
   #prepare(replacements: readonly Replacement[]): Promise<StartJob> {
@@ -178,11 +180,11 @@ class Runner {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
-  async #start(startJob: StartJob, fresh: readonly JobCredential[]): Promise<SupervisedProgram> {
+  async #start(startJob: StartJob, newCredentials: readonly JobCredential[]): Promise<SupervisedProgram> {
     const { cancelling, warn } = this.#request;
-    await this.#install(fresh);
+    await this.#install(newCredentials);
     if (cancelling.signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
-    const guard = startOrphanGuard();
+    const guard = startChildWatchdog();
     const job = await startJob(guard).catch((error: unknown) => {
       guard.dismiss();
       throw error;
@@ -206,28 +208,31 @@ class Runner {
   async #supervise(first: SupervisedProgram): Promise<SupervisedProgram> {
     let program = first;
     // A separate loop, because a replacement may wait for a server for longer than a credential lasts.
-    const guarding = this.#guardExpiries();
+    const monitoring = this.#monitorExpiries();
     try {
-      while (!this.#ending.signal.aborted) {
+      while (!this.#endController.signal.aborted) {
         const now = Date.now();
         const due = this.#slots.filter(({ dueAt }) => dueAt <= now);
         if (due.length > 0) {
           program = await this.#replace(program, due);
           continue;
         }
-        this.#waking = new AbortController();
-        await systemClock.sleep(Math.min(TICK_MS, ...this.#slots.map(({ dueAt }) => dueAt - now)), this.#waking.signal);
+        this.#wakeController = new AbortController();
+        await systemClock.sleep(
+          Math.min(TICK_MS, ...this.#slots.map(({ dueAt }) => dueAt - now)),
+          this.#wakeController.signal,
+        );
       }
     } finally {
-      this.#ending.abort();
-      await guarding;
+      this.#endController.abort();
+      await monitoring;
     }
     return program;
   }
 
   async #issueNext(slots: readonly ReplaceableCredential[]): Promise<readonly Replacement[]> {
     const issued = await Promise.all(
-      slots.map(async (slot) => ({ slot, next: await slot.issueNext(this.#ending.signal) })),
+      slots.map(async (slot) => ({ slot, next: await slot.issueNext(this.#endController.signal) })),
     );
     return issued.flatMap(({ slot, next }) => (next === undefined ? [] : [{ slot, next }]));
   }
@@ -246,12 +251,14 @@ class Runner {
    */
   async #replace(program: SupervisedProgram, due: readonly ReplaceableCredential[]): Promise<SupervisedProgram> {
     const issued = await this.#issueNext(due);
-    if (!issued.some((one) => this.#needsRestart(one))) {
+    if (!issued.some((replacement) => this.#needsRestart(replacement))) {
       await this.#reload(program, issued);
       return program;
     }
-    const joining = await this.#issueNext(this.#slots.filter((slot) => !due.includes(slot) && slot.isNearlyDue));
-    const replacements = [...issued, ...joining];
+    const nearlyDueReplacements = await this.#issueNext(
+      this.#slots.filter((slot) => !due.includes(slot) && slot.isNearlyDue),
+    );
+    const replacements = [...issued, ...nearlyDueReplacements];
     // Prepare before stopping the program: a value that cannot be passed to it must not stop a working service.
     const startJob = await this.#attempt(replacements, () => this.#prepare(replacements));
     return startJob === undefined ? program : this.#restart(program, replacements, startJob);
@@ -288,22 +295,24 @@ class Runner {
       this.#end();
       return program;
     }
-    const fresh = replacements.map(({ next }) => next);
-    const restarted = await this.#start(startJob, fresh);
-    this.#request.say(`the program was restarted with a new credential for ${listNames(fresh)}`);
+    const newCredentials = replacements.map(({ next }) => next);
+    const restarted = await this.#start(startJob, newCredentials);
+    this.#request.say(`the program was restarted with a new credential for ${listNames(newCredentials)}`);
     return restarted;
   }
 
   #isEnding(): boolean {
-    return this.#ending.signal.aborted;
+    return this.#endController.signal.aborted;
   }
 
   async #reload(program: SupervisedProgram, issued: readonly Replacement[]): Promise<void> {
     const { policy, warn, say } = this.#request;
     const replacements: Replacement[] = [];
     // One at a time: a failure must not revoke a credential whose files the program already has.
-    for (const one of issued) {
-      const installed = await this.#attempt([one], () => this.#install([one.next]).then(() => one));
+    for (const replacement of issued) {
+      const installed = await this.#attempt([replacement], () =>
+        this.#install([replacement.next]).then(() => replacement),
+      );
       if (installed !== undefined) replacements.push(installed);
     }
     if (replacements.length === 0) return;
@@ -315,13 +324,13 @@ class Runner {
     warn(`the running program keeps the old value of the variable ${stale.join(', ')}: only a restart can change it`);
   }
 
-  async #guardExpiries(): Promise<void> {
-    const guard = new CredentialExpiryMonitor(this.#request.policy, this.#request.warn);
-    const { signal } = this.#ending;
+  async #monitorExpiries(): Promise<void> {
+    const monitor = new CredentialExpiryMonitor(this.#request.policy, this.#request.warn);
+    const { signal } = this.#endController;
     while (!signal.aborted) {
       const now = Date.now();
       for (const slot of this.#isRestarting ? [] : this.#slots) {
-        const killAt = guard.check(slot, now);
+        const killAt = monitor.check(slot, now);
         if (killAt === undefined) continue;
         this.#program?.stop(killAt, 'the credential has expired, and the program is still running: killing it');
         this.#end();
@@ -334,8 +343,8 @@ class Runner {
 
   /** Ends supervision: nothing is replaced or restarted from now on. */
   #end(): void {
-    this.#ending.abort();
-    this.#waking.abort();
+    this.#endController.abort();
+    this.#wakeController.abort();
   }
 }
 

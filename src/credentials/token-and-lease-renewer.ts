@@ -33,10 +33,10 @@ export class TokenOrLeaseRenewer {
 
   readonly #options: RenewerOptions;
   readonly #clock: Clock;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   #dueAt: number;
   #failures = 0;
-  #reported = '';
+  #lastReportedError = '';
   #pending: Promise<void> | undefined;
 
   constructor(options: RenewerOptions) {
@@ -56,14 +56,14 @@ export class TokenOrLeaseRenewer {
 
   /** Stops renewing. @param expiresAt the final expiry, if the caller knows it. */
   stop(expiresAt?: number): void {
-    this.#stopping.abort();
+    this.#stopController.abort();
     if (expiresAt === undefined) return;
     this.expiresAt = expiresAt;
     this.isCapped = true;
   }
 
   #isActive(): boolean {
-    return this.#dueAt !== Infinity && !this.#stopping.signal.aborted;
+    return this.#dueAt !== Infinity && !this.#stopController.signal.aborted;
   }
 
   #halfOfRemaining(): number {
@@ -75,7 +75,7 @@ export class TokenOrLeaseRenewer {
       const delayMs = this.#dueAt - this.#clock.now();
       // Sleep in short steps: timers pause while the machine is suspended, but leases still expire.
       await (delayMs > 0
-        ? this.#clock.sleep(Math.min(delayMs, BACKOFF.maxDelayMs), this.#stopping.signal)
+        ? this.#clock.sleep(Math.min(delayMs, BACKOFF.maxDelayMs), this.#stopController.signal)
         : this.renew());
     }
   }
@@ -84,7 +84,7 @@ export class TokenOrLeaseRenewer {
     const { subject, renew, warn } = this.#options;
     const sentAt = this.#clock.now();
     try {
-      const { ttlMs, isFinal } = await renew({ timeout: REQUEST_TIMEOUT_MS, signal: this.#stopping.signal });
+      const { ttlMs, isFinal } = await renew({ timeout: REQUEST_TIMEOUT_MS, signal: this.#stopController.signal });
       if (!this.#isActive()) return;
       const wasDue = sentAt >= this.#dueAt;
       this.isCapped ||=
@@ -92,12 +92,12 @@ export class TokenOrLeaseRenewer {
       this.expiresAt = sentAt + ttlMs;
       this.#dueAt = isFinal ? Infinity : this.#clock.now() + this.#halfOfRemaining();
       if (ttlMs > 0) this.renewals += 1;
-      [this.#failures, this.#reported] = [0, ''];
+      [this.#failures, this.#lastReportedError] = [0, ''];
     } catch (error) {
       rethrowUnlessQuorateError(error);
       if (!this.#isActive()) return;
-      if (error.message !== this.#reported) warn(`${subject} could not be renewed: ${error.message}`);
-      this.#reported = error.message;
+      if (error.message !== this.#lastReportedError) warn(`${subject} could not be renewed: ${error.message}`);
+      this.#lastReportedError = error.message;
       this.#failures += 1;
       const remainingMs = this.expiresAt - this.#clock.now();
       // Several attempts must fit into the remaining time.

@@ -21,10 +21,10 @@ const MONGODB_UNAUTHORIZED_PATTERN = /\bnot authorized on \S+ to execute command
  */
 export function isPermanentDatabaseError(text: string): boolean {
   if (MONGODB_UNAUTHORIZED_PATTERN.test(text)) return true;
-  const state = /\(SQLSTATE ([0-9A-Z]{5})\)/.exec(text)?.[1];
-  if (state !== undefined) return !TRANSIENT_SQLSTATES.test(state);
-  const number = /\bError (\d{4})\b(?: \([0-9A-Z]{5}\))?:/.exec(text)?.[1];
-  return number !== undefined && !TRANSIENT_MYSQL_ERRORS.has(Number(number));
+  const sqlState = /\(SQLSTATE ([0-9A-Z]{5})\)/.exec(text)?.[1];
+  if (sqlState !== undefined) return !TRANSIENT_SQLSTATES.test(sqlState);
+  const errorCode = /\bError (\d{4})\b(?: \([0-9A-Z]{5}\))?:/.exec(text)?.[1];
+  return errorCode !== undefined && !TRANSIENT_MYSQL_ERRORS.has(Number(errorCode));
 }
 
 /**

@@ -30,26 +30,26 @@ export interface DatabaseConnectionConfig {
  * @throws QuorateError `denied`, `server-error` (no such connection), `server-response`, or a request's error.
  */
 export async function readDatabaseConnection(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   name: string,
   options: VaultRequestOptions = {},
 ): Promise<DatabaseConnectionConfig> {
   const path = `${mount}/config/${name}`;
-  const reply = await caller.request('GET', path, undefined, options);
-  if (isEngineNotMounted(reply)) throw engineNotMountedError(mount);
-  if (reply.status === 404) {
+  const response = await session.request('GET', path, undefined, options);
+  if (isEngineNotMounted(response)) throw engineNotMountedError(mount);
+  if (response.status === 404) {
     throw new QuorateError('server-error', `the server has no connection ${name} at ${mount}`, {
       hint: `List the connections with ${getVaultCliName()} list ${mount}/config, or select another mount with --mount.`,
     });
   }
-  if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
-  const settings = getResponseData(reply);
+  if (response.status !== 200) throw databaseEngineError(`GET ${path}`, response);
+  const settings = getResponseData(response);
   const details = (settings['connection_details'] ?? {}) as ResponseFields;
   const { username, username_template: template } = details;
   if (typeof username !== 'string' || username === '') {
-    const { plugin_name: given } = settings;
-    const plugin = typeof given === 'string' ? given : 'another plugin';
+    const { plugin_name: pluginName } = settings;
+    const plugin = typeof pluginName === 'string' ? pluginName : 'another plugin';
     throw new QuorateError('server-response', `the connection ${name} (${plugin}) has no username`, {
       hint: 'Use a connection that has a username and a password.',
     });
@@ -82,8 +82,8 @@ function parseTargetOrUndefined(
  * databases, which redact passwords themselves.
  */
 export function getEnableScramCommand({ mount, name, target, settings }: DatabaseConnectionConfig): string | undefined {
-  const { password_authentication: how } = (settings['connection_details'] ?? {}) as ResponseFields;
-  if (target?.engine !== 'postgresql' || how === 'scram-sha-256') return undefined;
+  const { password_authentication: passwordAuthentication } = (settings['connection_details'] ?? {}) as ResponseFields;
+  if (target?.engine !== 'postgresql' || passwordAuthentication === 'scram-sha-256') return undefined;
   return `${getVaultCliName()} write ${mount}/config/${name} password_authentication=scram-sha-256`;
 }
 
@@ -92,15 +92,15 @@ export function getEnableScramCommand({ mount, name, target, settings }: Databas
  * Returns undefined if none is visible.
  */
 export async function findRoleForDatabaseConnection(
-  caller: VaultSession,
+  session: VaultSession,
   { mount, name, allowedRoles }: DatabaseConnectionConfig,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const named = allowedRoles.find((one) => !one.includes('*'));
-  if (named !== undefined) return named;
-  for (const role of getListKeys(await caller.request('LIST', `${mount}/roles`, undefined, { signal }))) {
-    const reply = await caller.request('GET', `${mount}/roles/${role}`, undefined, { signal });
-    if (getResponseData(reply)['db_name'] === name) return role;
+  const explicitRole = allowedRoles.find((one) => !one.includes('*'));
+  if (explicitRole !== undefined) return explicitRole;
+  for (const role of getListKeys(await session.request('LIST', `${mount}/roles`, undefined, { signal }))) {
+    const response = await session.request('GET', `${mount}/roles/${role}`, undefined, { signal });
+    if (getResponseData(response)['db_name'] === name) return role;
   }
   return undefined;
 }
@@ -119,18 +119,18 @@ export const connectionResetPath = ({ mount, name }: Pick<DatabaseConnectionConf
  * a request's error.
  */
 export async function resetDatabaseConnection(
-  caller: VaultSession,
+  session: VaultSession,
   { mount, name }: Pick<DatabaseConnectionConfig, 'mount' | 'name'>,
   options: VaultRequestOptions = {},
 ): Promise<ConnectionResetResult> {
   const path = connectionResetPath({ mount, name });
-  const reply = await caller.request('POST', path, {}, { ...options, repeatable: true });
-  if (reply.status < 300) return 'ok';
-  if (isDatabaseAuthFailure(reply)) return 'refused';
-  if (reply.status === 403 || reply.status === 503) throw databaseEngineError(`POST ${path}`, reply);
+  const response = await session.request('POST', path, {}, { ...options, repeatable: true });
+  if (response.status < 300) return 'ok';
+  if (isDatabaseAuthFailure(response)) return 'refused';
+  if (response.status === 403 || response.status === 503) throw databaseEngineError(`POST ${path}`, response);
   throw new QuorateError(
     'database-unreachable',
-    `the server cannot reach the database of connection ${name}: ${reply.errors.join('; ')}`,
+    `the server cannot reach the database of connection ${name}: ${response.errors.join('; ')}`,
     { hint: 'Nothing was changed. Make the database reachable, then run the command again.' },
   );
 }

@@ -10,7 +10,7 @@ import type {
 import { createLeaseIssuer } from '../credentials/lease-issuer.ts';
 import type { CredentialProviderContext } from '../credentials/credential-provider-context.ts';
 import type { DatabaseAddress } from './drivers/driver-interface.ts';
-import { databaseIdempotencyKey, createDatabaseLeasedSecretSource } from './idempotency.ts';
+import { databaseIdempotencyKey, createDatabaseSecretSource } from './idempotency.ts';
 import { type DatabaseCredential, explainDatabaseRenewalError, issueDatabaseCredential } from './lease.ts';
 import { listConflictingDatabaseVariables } from './output/conflicting-client-settings.ts';
 import {
@@ -59,7 +59,7 @@ export function createDatabaseCredentialProvider(
   const { mount, role, prove, place } = spec;
   const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
   const name = `${mount}/${role}`;
-  const source = createDatabaseLeasedSecretSource(mount, role);
+  const source = createDatabaseSecretSource(mount, role);
   const issueLease = createLeaseIssuer<DatabaseCredential>(
     {
       ...source,
@@ -80,12 +80,12 @@ export function createDatabaseCredentialProvider(
   const revoke = async (
     active: ActiveLease<DatabaseCredential>,
     { isLast, program }: CredentialRevokeOptions,
-    isProved: boolean,
+    shouldProve: boolean,
   ): Promise<RevocationResult> => {
     const ended = new Date().toISOString();
     const outcome = await revokeDatabaseUser(active, {
       isLast,
-      prove: isProved,
+      prove: shouldProve,
       timeoutMs: revokeTimeoutMs,
       place: () => place().catch(() => undefined),
       issueAnother: () => issueDatabaseCredential(active.token.session, mount, role),
@@ -96,7 +96,7 @@ export function createDatabaseCredentialProvider(
     if (isLast) spec.onReceipt?.(receipt);
     const revocation = leaseReportToRevocationResult(receipt);
     if (receipt.revoked !== null) return revocation;
-    return active.withRecheck(revocation, (later) => describeRevocationAtEndOfRun(receipt, later));
+    return active.withRecheck(revocation, (laterRevocation) => describeRevocationAtEndOfRun(receipt, laterRevocation));
   };
 
   return async (options) => {
@@ -150,12 +150,15 @@ async function prepareDelivery(
  * Checks that the valid credential can log in at the address. Otherwise a rejection after the revocation would prove
  * nothing.
  */
-async function assertProvable(place: DatabaseLoginTarget | undefined, credential: DatabaseCredential): Promise<void> {
-  if (place === undefined)
+async function assertProvable(
+  loginTarget: DatabaseLoginTarget | undefined,
+  credential: DatabaseCredential,
+): Promise<void> {
+  if (loginTarget === undefined)
     throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
   const { openAndTestDatabaseSession } = await import('./verify-user-revoked.ts');
   try {
-    await (await openAndTestDatabaseSession(await place.databases(), place.target, credential)).close();
+    await (await openAndTestDatabaseSession(await loginTarget.databases(), loginTarget.target, credential)).close();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     throw new QuorateError(

@@ -65,7 +65,7 @@ function unknownTargetError(message: string, hint = TARGET_HINT): QuorateError {
  * host would be wrong after a failover.
  * @throws QuorateError `database-target-unknown`.
  */
-function assertSingleHostUrl(text: string, whose: string): void {
+function assertSingleHostUrl(text: string, subject: string): void {
   const [, jdbc, scheme = '', failover, hosts = ''] =
     /^(jdbc:)?(\w+:)(?:(\w[\w-]*):)?\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(text) ?? [];
   if (!Object.hasOwn(SCHEMES, scheme)) return;
@@ -73,7 +73,7 @@ function assertSingleHostUrl(text: string, whose: string): void {
   const inQuery = /[?&](?:host|hostaddr|port)=[^&]*(?:,|%2C)/i.test(text);
   if (failover === undefined && !/,|%2C|address=/i.test(hosts) && !inQuery) return;
   throw unknownTargetError(
-    `${whose} has several hosts, but quorate and its output formats support only one`,
+    `${subject} has several hosts, but quorate and its output formats support only one`,
     'Pass --target with one address that always points to the primary, such as a DNS name or a proxy.',
   );
 }
@@ -117,9 +117,9 @@ export function parseDatabaseAddress(text: string): DatabaseAddress {
 export function parseConnectionUrl(text: string): DatabaseAddress {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
   if (mysql !== undefined) return fromGoMysqlDsn(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
-  const plain = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
-  assertSingleHostUrl(plain, "the server's connection");
-  const url = toUrl(plain);
+  const urlWithoutTemplates = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
+  assertSingleHostUrl(urlWithoutTemplates, "the server's connection");
+  const url = toUrl(urlWithoutTemplates);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
   if (url === null || engine === undefined) throw unsupportedDatabaseError();
   return fromUrl(url, engine);
@@ -134,11 +134,11 @@ function toUrl(text: string): URL | null {
     /^(postgres(?:ql)?:\/\/(?:[^/?#@]*@)?)([^/?#@]*,[^/?#@]*)([^]*)$/.exec(text) ?? [];
   if (hosts === undefined) return URL.parse(text);
   const url = URL.parse(`${start}several${rest}`);
-  const places = hosts.split(',').map((one) => /^(?:\[([^\]]*)\]|([^:]*))(?::([0-9]*))?$/.exec(one));
-  if (url === null || places.includes(null)) return null;
+  const hostMatches = hosts.split(',').map((one) => /^(?:\[([^\]]*)\]|([^:]*))(?::([0-9]*))?$/.exec(one));
+  if (url === null || hostMatches.includes(null)) return null;
   if (!url.searchParams.has('host')) {
-    url.searchParams.set('host', places.map((one) => one?.[1] ?? decodeUrlComponent(one?.[2] ?? '')).join(','));
-    url.searchParams.set('port', places.map((one) => one?.[3] ?? '').join(','));
+    url.searchParams.set('host', hostMatches.map((one) => one?.[1] ?? decodeUrlComponent(one?.[2] ?? '')).join(','));
+    url.searchParams.set('port', hostMatches.map((one) => one?.[3] ?? '').join(','));
   }
   return url;
 }
@@ -148,12 +148,12 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
   // A socket folder is given as a percent-encoded host, or in the query as in libpq.
   const host = url.searchParams.get('host') ?? decodeUrlComponent(url.hostname.replace(/^\[(.*)\]$/, '$1'));
   // JDBC and node-postgres request TLS with `ssl=true`, which libpq treats as `require`.
-  const unsaid = engine === 'redis' ? redisMode(url) : 'prefer';
-  const asked = /^(?:false|0)?$/i.test(url.searchParams.get('ssl') ?? '') ? unsaid : 'require';
+  const defaultMode = engine === 'redis' ? redisMode(url) : 'prefer';
+  const requestedMode = /^(?:false|0)?$/i.test(url.searchParams.get('ssl') ?? '') ? defaultMode : 'require';
   const caFile = url.searchParams.get('sslrootcert') ?? url.searchParams.get('ssl-ca') ?? undefined;
   // libpq 16 allows the system's CAs only with verify-full.
-  const standard = caFile === 'system' ? 'verify-full' : asked;
-  const mode = (url.searchParams.get('sslmode') ?? url.searchParams.get('ssl-mode') ?? standard)
+  const fallbackMode = caFile === 'system' ? 'verify-full' : requestedMode;
+  const mode = (url.searchParams.get('sslmode') ?? url.searchParams.get('ssl-mode') ?? fallbackMode)
     .toLowerCase()
     .replace('_', '-');
   const tls = MODES.find((one) => one === mode) ?? (Object.hasOwn(MYSQL_MODES, mode) ? MYSQL_MODES[mode] : undefined);
@@ -202,13 +202,13 @@ function decodeUrlComponent(text: string): string {
   }
 }
 
-function fromGoMysqlDsn(at: string, path: string, query: string): DatabaseAddress {
+function fromGoMysqlDsn(address: string, path: string, query: string): DatabaseAddress {
   // Go's driver decodes the name since version 1.8. Before that, a % in a name was literal.
   const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decodeUrlComponent(path);
   const mode = new URLSearchParams(query).get('tls') ?? 'verify-full';
   const common = { engine: 'mysql', database, tls: GO_MODES[mode] ?? 'verify-full' } as const;
-  if (at.startsWith('/')) return { ...common, host: at, port: DEFAULT_DATABASE_PORTS.mysql };
-  const url = URL.parse(`mysql://${at}`);
+  if (address.startsWith('/')) return { ...common, host: address, port: DEFAULT_DATABASE_PORTS.mysql };
+  const url = URL.parse(`mysql://${address}`);
   if (url === null || url.hostname === '') throw unsupportedDatabaseError();
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return { ...common, host, port: url.port === '' ? DEFAULT_DATABASE_PORTS.mysql : Number(url.port) };
@@ -231,7 +231,7 @@ export function parseConnectionSettings(settings: ResponseFields): DatabaseAddre
     return { engine: 'redis', host, port: Number(port ?? DEFAULT_DATABASE_PORTS.redis), database: '', tls };
   }
   if (typeof url !== 'string') throw unsupportedDatabaseError();
-  const { caFile: _theirs, ...target } = parseConnectionUrl(url);
+  const { caFile: _serverCaFile, ...target } = parseConnectionUrl(url);
   const isMongodb = target.engine === 'mongodb';
   if (isMongodb ? target.tls !== 'disable' : url.includes('://') || /[?&]tls=/.test(url)) return target;
   // Go's drivers use no TLS by default. The plugins enable verification if they were given a certificate.
@@ -266,26 +266,27 @@ export interface DiscoveredDatabaseAddress {
  * for other roles; `server-error` if there is no such role; `server-unreachable` and the like.
  */
 export async function discoverDatabaseAddress(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   role: string,
   signal: AbortSignal,
 ): Promise<DiscoveredDatabaseAddress> {
   const read = async (path: string): Promise<ResponseFields> => {
-    const reply = await caller.request('GET', path, undefined, { signal });
-    if (reply.status === 404 && path.startsWith(`${mount}/roles/`))
-      throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
-    if (reply.status === 403 || reply.status === 404) {
-      const other = reply.status === 403 ? await diagnoseDatabaseRoleNotGranted(caller, role, { signal }) : undefined;
+    const response = await session.request('GET', path, undefined, { signal });
+    if (response.status === 404 && path.startsWith(`${mount}/roles/`))
+      throw await diagnoseMissingRole(session, { mount, role }, response, signal);
+    if (response.status === 403 || response.status === 404) {
+      const roleError =
+        response.status === 403 ? await diagnoseDatabaseRoleNotGranted(session, role, { signal }) : undefined;
       throw (
-        other ??
+        roleError ??
         unknownTargetError(
-          `cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`,
+          `cannot read the database's address for role ${role} from the server (GET ${path}: ${response.status})`,
         )
       );
     }
-    if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
-    return getResponseData(reply);
+    if (response.status !== 200) throw databaseEngineError(`GET ${path}`, response);
+    return getResponseData(response);
   };
   const { db_name: name, creation_statements: creation } = await read(`${mount}/roles/${role}`);
   const settings = await read(`${mount}/config/${String(name)}`);
@@ -359,7 +360,7 @@ function parseMongodb(url: URL): DatabaseAddress {
       : isTrue('tlsAllowInvalidHostnames')
         ? 'verify-ca'
         : 'verify-full';
-  const more = {
+  const optionalSettings = {
     caFile: options.get('tlsCAFile'),
     userDatabase: options.get('authSource'),
     replicaSet: options.get('replicaSet'),
@@ -370,7 +371,7 @@ function parseMongodb(url: URL): DatabaseAddress {
     port: url.port === '' ? 27017 : Number(url.port),
     database: decodeUrlComponent(url.pathname.replace(/^\//, '')),
     tls,
-    ...Object.fromEntries(Object.entries(more).filter(([, value]) => value !== null && value !== '')),
+    ...Object.fromEntries(Object.entries(optionalSettings).filter(([, value]) => value !== null && value !== '')),
   };
 }
 
@@ -388,11 +389,16 @@ interface MongodbCreationStatement {
 export function withMongodbAuthSource(target: DatabaseAddress, creation: readonly string[]): DatabaseAddress {
   if (target.engine !== 'mongodb') return target;
   const { db, roles } = parseCreation(creation[0]);
-  const users = typeof db === 'string' && db !== '' ? db : 'admin';
-  const named = (Array.isArray(roles) ? roles : []).map((one) => (one as { readonly db?: unknown } | null)?.db);
-  const wanted = named.find((one): one is string => typeof one === 'string' && one !== '') ?? users;
-  const isOwn = target.database !== '' && target.database !== 'admin';
-  return { ...target, userDatabase: target.userDatabase ?? users, database: isOwn ? target.database : wanted };
+  const userDatabase = typeof db === 'string' && db !== '' ? db : 'admin';
+  const roleDatabases = (Array.isArray(roles) ? roles : []).map((one) => (one as { readonly db?: unknown } | null)?.db);
+  const roleDatabase =
+    roleDatabases.find((one): one is string => typeof one === 'string' && one !== '') ?? userDatabase;
+  const hasExplicitDatabase = target.database !== '' && target.database !== 'admin';
+  return {
+    ...target,
+    userDatabase: target.userDatabase ?? userDatabase,
+    database: hasExplicitDatabase ? target.database : roleDatabase,
+  };
 }
 
 function parseCreation(text = ''): MongodbCreationStatement {

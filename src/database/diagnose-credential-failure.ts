@@ -13,36 +13,36 @@ import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
  * @returns a `server-error` or `denied` error, or undefined for any other failure.
  */
 export async function diagnoseCredentialRequestFailure(
-  caller: VaultSession,
-  at: { readonly mount: string; readonly role: string },
-  reply: VaultResponse,
+  session: VaultSession,
+  roleLocation: { readonly mount: string; readonly role: string },
+  response: VaultResponse,
   options: VaultRequestOptions,
 ): Promise<QuorateError | undefined> {
-  const { mount, role } = at;
-  const isDenied = reply.status === 403 && !isInvalidTokenResponse(reply);
-  const isUnknown = reply.status === 404 || reply.errors.some((line) => /unknown role/i.test(line));
+  const { mount, role } = roleLocation;
+  const isDenied = response.status === 403 && !isInvalidTokenResponse(response);
+  const isUnknown = response.status === 404 || response.errors.some((line) => /unknown role/i.test(line));
   if (!isDenied && !isUnknown) return undefined;
-  const ask = (call: ApiCall): Promise<VaultResponse | undefined> =>
-    caller.request(...call, undefined, options).catch(() => undefined);
-  const { type } = getResponseData(await ask(apiCall('readMountOfPath', { path: mount })));
+  const tryRequest = (call: ApiCall): Promise<VaultResponse | undefined> =>
+    session.request(...call, undefined, options).catch(() => undefined);
+  const { type } = getResponseData(await tryRequest(apiCall('readMountOfPath', { path: mount })));
   if (typeof type === 'string' && type !== 'database') {
     return new QuorateError('server-error', `the secrets engine at ${mount} is of type ${type}, not database`, {
       hint: "Pass the database secrets engine's mount path with --mount.",
     });
   }
   if (isDenied) {
-    const policies = await listTokenPolicies(caller, options);
+    const policies = await listTokenPolicies(session, options);
     return (
       (await diagnosePoliciesForOtherRoles(policies, role)) ?? noPolicyError(mount, role, type !== undefined, policies)
     );
   }
-  return diagnoseMissingRole(caller, at, reply, options.signal ?? new AbortController().signal);
+  return diagnoseMissingRole(session, roleLocation, response, options.signal ?? new AbortController().signal);
 }
 
 /** Returns the token's policies, or none if it may not look itself up. */
-async function listTokenPolicies(caller: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
-  const self = await caller.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
-  const data = getResponseData(self);
+async function listTokenPolicies(session: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
+  const response = await session.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
+  const data = getResponseData(response);
   return [data['policies'], data['identity_policies']]
     .flatMap((list) => (Array.isArray(list) ? list.map(String) : []))
     .filter((name) => /^[\w ./-]{1,80}$/.test(name));
@@ -53,11 +53,11 @@ async function listTokenPolicies(caller: VaultSession, options: VaultRequestOpti
  * throws.
  */
 export async function diagnoseDatabaseRoleNotGranted(
-  caller: VaultSession,
+  session: VaultSession,
   role: string,
   options: VaultRequestOptions,
 ): Promise<QuorateError | undefined> {
-  return diagnosePoliciesForOtherRoles(await listTokenPolicies(caller, options), role);
+  return diagnosePoliciesForOtherRoles(await listTokenPolicies(session, options), role);
 }
 
 async function diagnosePoliciesForOtherRoles(
@@ -72,11 +72,11 @@ async function diagnosePoliciesForOtherRoles(
   });
 }
 
-function noPolicyError(mount: string, role: string, isThere: boolean, names: readonly string[]): QuorateError {
+function noPolicyError(mount: string, role: string, isMounted: boolean, names: readonly string[]): QuorateError {
   const policies = names.length === 0 ? 'of this token' : `of this token (${names.join(', ')})`;
   const rule = `path "${mount}/creds/${role}" { capabilities = ["read"] }`;
   return new QuorateError('denied', `no policy ${policies} allows reading ${mount}/creds/${role}`, {
-    hint: isThere
+    hint: isMounted
       ? `Add to a policy: ${rule}`
       : `Check that the database secrets engine is mounted at ${mount} (--mount). If so, add to a policy: ${rule}`,
   });
@@ -96,22 +96,22 @@ export function engineNotMountedError(mount: string): QuorateError {
   });
 }
 
-/** Explains why a role was not found. `reply` is the response to reading it. Never throws. */
+/** Explains why a role was not found. `response` is the response to reading it. Never throws. */
 export async function diagnoseMissingRole(
-  caller: VaultSession,
+  session: VaultSession,
   { mount, role }: { readonly mount: string; readonly role: string },
-  reply: VaultResponse,
+  response: VaultResponse,
   signal: AbortSignal,
 ): Promise<QuorateError> {
-  if (isEngineNotMounted(reply)) return engineNotMountedError(mount);
-  const ask = (method: 'GET' | 'LIST', path: string): Promise<VaultResponse | undefined> =>
-    caller.request(method, `${mount}/${path}`, undefined, { signal }).catch(() => undefined);
-  if ((await ask('GET', `static-roles/${role}`))?.status === 200) {
+  if (isEngineNotMounted(response)) return engineNotMountedError(mount);
+  const tryRequest = (method: 'GET' | 'LIST', path: string): Promise<VaultResponse | undefined> =>
+    session.request(method, `${mount}/${path}`, undefined, { signal }).catch(() => undefined);
+  if ((await tryRequest('GET', `static-roles/${role}`))?.status === 200) {
     return new QuorateError('server-error', `${role} is a static role, whose database user is permanent`, {
       hint: `Use a dynamic role. To read this static role's password: ${getVaultCliName()} read ${mount}/static-creds/${role}`,
     });
   }
-  const names = getListKeys(await ask('LIST', 'roles')).slice(0, 10);
+  const names = getListKeys(await tryRequest('LIST', 'roles')).slice(0, 10);
   return new QuorateError('server-error', `the server has no role ${role} at ${mount}`, {
     hint:
       names.length > 0

@@ -22,13 +22,10 @@ interface KeyedRole {
 }
 
 /** Returns the idempotency entry that `db creds`, `db revoke` and `exec --db` share. */
-export const databaseIdempotencyKey = (caller: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
-  IdempotencyKey.at(caller, [mount, role, key]);
+export const databaseIdempotencyKey = (session: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
+  IdempotencyKey.at(session, [mount, role, key]);
 
-export const createDatabaseLeasedSecretSource = (
-  mount: string,
-  role: string,
-): LeasedSecretSource<DatabaseCredential> => ({
+export const createDatabaseSecretSource = (mount: string, role: string): LeasedSecretSource<DatabaseCredential> => ({
   request: (session, options) => issueDatabaseCredential(session, mount, role, options),
   serialize: ({ username, password }) => ({ username, password: password.exposeText() }),
   deserialize: ({ username, password }, lease) =>
@@ -39,16 +36,16 @@ export const createDatabaseLeasedSecretSource = (
 
 /** Returns the key's credential while it is valid, or else a new one. @throws QuorateError as `issueLeasedSecret`. */
 export async function issueDatabaseCredentialIdempotently(
-  caller: VaultSession,
+  session: VaultSession,
   request: KeyedRole & { readonly signal: AbortSignal; readonly say: (text: string) => void },
 ): Promise<DatabaseCredential> {
   const { mount, role, signal, say } = request;
-  const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseLeasedSecretSource(mount, role), {
-    session: caller,
-    key: databaseIdempotencyKey(caller, request),
+  const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseSecretSource(mount, role), {
+    session,
+    key: databaseIdempotencyKey(session, request),
     // The maximum TTL, because no process keeps running to renew the token.
     createToken: () =>
-      createChildToken(caller, { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS }, { signal }),
+      createChildToken(session, { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS }, { signal }),
     options: { signal },
   });
   await token?.close();
@@ -73,24 +70,24 @@ export interface RevocationByIdempotencyKeyResult extends ConfirmedLeaseRevocati
  * @throws QuorateError `lease-unknown` if the key has none, `lease-unrevoked`, `idempotency-busy`, `usage`, `cancelled`.
  */
 export async function revokeByIdempotencyKey(
-  caller: VaultSession,
+  session: VaultSession,
   request: RevokeByKeyRequest,
 ): Promise<RevocationByIdempotencyKeyResult> {
-  const key = databaseIdempotencyKey(caller, request);
+  const key = databaseIdempotencyKey(session, request);
   const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_LOCK_WAIT_MS, request.signal);
   const lease = stored?.content['lease'];
-  let ended: RevocationByIdempotencyKeyResult;
+  let result: RevocationByIdempotencyKeyResult;
   if (stored?.state === 'claimed') {
-    await revokeTokenLeftByCrashedJob(caller, stored.content);
-    ended = { lease: null, at: new Date().toISOString(), tries: 1 };
+    await revokeTokenLeftByCrashedJob(session, stored.content);
+    result = { lease: null, at: new Date().toISOString(), tries: 1 };
   } else if (stored !== undefined && typeof lease === 'string') {
-    ended = { lease, ...(await revokeDatabaseLease(caller, lease, request)) };
-    const token = loadStoredChildToken(caller, stored.content);
+    result = { lease, ...(await revokeDatabaseLease(session, lease, request)) };
+    const token = loadStoredChildToken(session, stored.content);
     if (token !== undefined) await revokeAndWipeLeaseToken(token);
   } else {
     throw unknownLeaseError('for this idempotency key');
   }
-  if ((await key.write('ended')) !== undefined) return ended;
+  if ((await key.write('ended')) !== undefined) return result;
   throw new QuorateError(
     'idempotency-busy',
     'the credential was revoked, but another job is using this idempotency key',

@@ -102,7 +102,7 @@ export function describeRevocationAtEndOfRun(
 }
 
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
-export function addReplacedLeasesToReport(
+export function addEarlierLeasesToReport(
   { proved, ...receipt }: DatabaseLeaseReport,
   { revocations, replaced }: CredentialRevocationReport,
 ): DatabaseLeaseReport {
@@ -116,9 +116,9 @@ export function addReplacedLeasesToReport(
 /** Describes a credential whose revocation is not confirmed: the cause, the expiry and the fix, one line each. */
 function describeUnrevokedUser(receipt: DatabaseLeaseReport): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
-  const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
+  const exitDescription = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
   const lines = [
-    `${ended === undefined ? '' : `the program exited with ${ended}; `}could not confirm that the database user ${username} was removed`,
+    `${exitDescription === undefined ? '' : `the program exited with ${exitDescription}; `}could not confirm that the database user ${username} was removed`,
   ];
   if (left !== undefined) lines.push(...explainUnrevokedUser(receipt, left), `then run: quorate db revoke ${lease}`);
   else if (proof.database !== undefined) lines.push(explainFailedDatabaseCheck(proof.database));
@@ -129,16 +129,16 @@ function explainUnrevokedUser(
   { username, expires }: DatabaseLeaseReport,
   { why, said, closed, owns }: NonNullable<DatabaseLeaseReport['left']>,
 ): string[] {
-  const [, words = said] = /\bERROR: (.*)$/.exec(said) ?? [];
-  const lines = [why === 'refused' ? `the database refused to remove the user: ${words}` : said];
+  const [, databaseMessage = said] = /\bERROR: (.*)$/.exec(said) ?? [];
+  const lines = [why === 'refused' ? `the database refused to remove the user: ${databaseMessage}` : said];
   if (owns.length > 0) {
-    const places = owns.map(({ database, objects }) =>
+    const ownedObjects = owns.map(({ database, objects }) =>
       objects.length === 0
         ? `objects in the database ${database}`
         : `${objects.join(', ')} in the database ${database}`,
     );
     lines.push(
-      `the user owns ${places.join('; ')}`,
+      `the user owns ${ownedObjects.join('; ')}`,
       `as a superuser, run in ${owns.map(({ database }) => database).join(', ')}: ${buildReassignOwnedSql(username)}`,
     );
   } else if (why === 'refused') {

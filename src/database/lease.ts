@@ -37,21 +37,22 @@ const LOST_RESPONSE_HINT =
  * `database-unreachable`.
  */
 export async function issueDatabaseCredential(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   role: string,
   options: VaultRequestOptions = {},
 ): Promise<DatabaseCredential> {
   const path = `${mount}/creds/${role}`;
   const { reply, lease } = await requestLease(
-    caller,
+    session,
     { method: 'GET', path, role, lostHint: LOST_RESPONSE_HINT },
     options,
   );
   if (reply.status !== 200) {
     const { diagnoseCredentialRequestFailure } = await import('./diagnose-credential-failure.ts');
     throw (
-      (await diagnoseCredentialRequestFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply)
+      (await diagnoseCredentialRequestFailure(session, { mount, role }, reply, options)) ??
+      issueError(role, path, reply)
     );
   }
   const { username, password } = getResponseData(reply);
@@ -63,26 +64,26 @@ export async function issueDatabaseCredential(
   return { username, password: Secret.fromText(password), lease };
 }
 
-function issueError(role: string, path: string, reply: VaultResponse): QuorateError {
-  const text = reply.errors.join('; ');
-  if (reply.status >= 500 && reply.status !== 503) {
+function issueError(role: string, path: string, response: VaultResponse): QuorateError {
+  const text = response.errors.join('; ');
+  if (response.status >= 500 && response.status !== 503) {
     if (READ_ONLY_PATTERN.test(text)) {
       return databaseEngineError(
         `GET ${path}`,
-        reply,
+        response,
         "The database is read-only or a replica: point the server's connection at the primary.",
       );
     }
-    if (isDatabaseUnreachable(reply)) {
+    if (isDatabaseUnreachable(response)) {
       return new QuorateError('database-unreachable', `the server cannot reach the database of ${role}: ${text}`, {
-        hint: isDatabaseAuthFailure(reply)
+        hint: isDatabaseAuthFailure(response)
           ? ACCOUNT_REJECTED_HINT
           : 'Nothing was issued. Make the database reachable, then try again.',
       });
     }
     return databaseEngineError(
       `GET ${path}`,
-      reply,
+      response,
       SPACE_IN_NAME_PATTERN.test(text)
         ? SPACE_IN_NAME_HINT
         : MISSING_GROUP_PATTERN.test(text)
@@ -90,11 +91,16 @@ function issueError(role: string, path: string, reply: VaultResponse): QuorateEr
           : STATEMENTS_FAILED_HINT,
     );
   }
-  return databaseEngineError(`GET ${path}`, reply);
+  return databaseEngineError(`GET ${path}`, response);
 }
 
-export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (reply, id) => {
-  if (reply.status === 403 || reply.status === 503 || isGatewayError(reply) || !isDatabaseUnreachable(reply))
+export const explainDatabaseRenewalError: LeaseRenewalErrorMapper = (response, id) => {
+  if (
+    response.status === 403 ||
+    response.status === 503 ||
+    isGatewayError(response) ||
+    !isDatabaseUnreachable(response)
+  )
     return undefined;
   return new QuorateError('database-unreachable', `the server cannot reach the database of ${id}`, {
     hint: 'The credential stays valid until it expires. Make the database reachable before then, and renew again.',
@@ -137,41 +143,41 @@ const MAX_CONCURRENT_LOOKUPS = 8;
  * @throws QuorateError `denied` (listing needs sudo, as in the operator policy of `quorate db setup`), `server-error`.
  */
 export async function listDatabaseLeases(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   roles: readonly string[],
   options: VaultRequestOptions,
 ): Promise<readonly DatabaseLeaseSummary[]> {
   const base = `${mount}/creds`;
-  const wanted =
-    roles.length > 0 ? roles : (await listLeaseKeys(caller, base, options)).map((key) => key.replace(/\/$/, ''));
-  const found: DatabaseLeaseSummary[] = [];
-  for (const role of wanted) {
-    const keys = await listLeaseKeys(caller, `${base}/${role}`, options);
+  const roleNames =
+    roles.length > 0 ? roles : (await listLeaseKeys(session, base, options)).map((key) => key.replace(/\/$/, ''));
+  const leases: DatabaseLeaseSummary[] = [];
+  for (const role of roleNames) {
+    const keys = await listLeaseKeys(session, `${base}/${role}`, options);
     const states = await mapConcurrent(keys, MAX_CONCURRENT_LOOKUPS, (key) =>
-      lookUpLease(caller, `${mount}/creds/${role}/${key}`, options),
+      lookUpLease(session, `${mount}/creds/${role}/${key}`, options),
     );
-    for (const state of states) if (state !== undefined) found.push({ ...state, role, stuck: state.ttl <= 0 });
+    for (const state of states) if (state !== undefined) leases.push({ ...state, role, stuck: state.ttl <= 0 });
   }
-  return found.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
+  return leases.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
 }
 
 async function listLeaseKeys(
-  caller: VaultSession,
+  session: VaultSession,
   prefix: string,
   options: VaultRequestOptions,
 ): Promise<readonly string[]> {
   const [method, path] = apiCall('listLeases', { prefix });
-  const reply = await caller.request(method, path, undefined, options);
-  if (reply.status === 404) return [];
-  if (reply.status !== 200) {
+  const response = await session.request(method, path, undefined, options);
+  if (response.status === 404) return [];
+  if (response.status !== 200) {
     throw databaseEngineError(
       `LIST ${path}`,
-      reply,
+      response,
       'Listing leases needs the policy ending in -operator that quorate db setup creates.',
     );
   }
-  return getListKeys(reply);
+  return getListKeys(response);
 }
 
 /**
@@ -179,11 +185,11 @@ async function listLeaseKeys(
  * @throws QuorateError `lease-unrevoked` if that is not confirmed in time, or cannot succeed.
  */
 export async function revokeDatabaseLease(
-  caller: VaultSession,
+  session: VaultSession,
   id: string,
-  limits: RevokeRetryOptions,
+  retryOptions: RevokeRetryOptions,
 ): Promise<ConfirmedLeaseRevocation> {
-  const outcome = await revokeLease([caller], id, { ...limits, isRefusal: isPermanentDatabaseError });
+  const outcome = await revokeLease([session], id, { ...retryOptions, isRefusal: isPermanentDatabaseError });
   if ('at' in outcome) return outcome;
   throw new QuorateError(
     'lease-unrevoked',

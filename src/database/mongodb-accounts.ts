@@ -26,23 +26,23 @@ interface MongodbPrivileges {
  */
 export async function readMongodbPrivileges(session: DatabaseSession): Promise<MongodbPrivileges> {
   const [row] = await session.query(JSON.stringify({ connectionStatus: 1, showPrivileges: true }));
-  const { authenticatedUserPrivileges: held = [] } = (row?.['authInfo'] ?? {}) as {
+  const { authenticatedUserPrivileges: privileges = [] } = (row?.['authInfo'] ?? {}) as {
     readonly authenticatedUserPrivileges?: readonly Privilege[];
   };
   // An empty name means all. Ignore the system collections, which `read` also covers but which hold no user data.
-  const inDatabases = held.filter(({ resource }) => resource.collection?.startsWith('system.') !== true);
+  const dataPrivileges = privileges.filter(({ resource }) => resource.collection?.startsWith('system.') !== true);
   const covers = ({ resource }: Privilege, database: string): boolean =>
     resource.anyResource === true || resource.db === '' || resource.db === database;
   return {
-    may: (action, database) => inDatabases.some((one) => covers(one, database) && one.actions.includes(action)),
+    may: (action, database) => dataPrivileges.some((one) => covers(one, database) && one.actions.includes(action)),
     databases: [
       ...new Set(
-        inDatabases.flatMap(({ resource: { db, anyResource } }) =>
+        dataPrivileges.flatMap(({ resource: { db, anyResource } }) =>
           anyResource === true || db === '' ? ['*'] : db === undefined ? [] : [db],
         ),
       ),
     ],
-    hasCluster: held.some(({ resource, actions }) => resource.cluster === true && actions.length > 0),
+    hasCluster: privileges.some(({ resource, actions }) => resource.cluster === true && actions.length > 0),
   };
 }
 
@@ -86,8 +86,8 @@ export async function listMongodbSuperusers(session: DatabaseSession): Promise<r
     readonly user: string;
     readonly roles: readonly { readonly role: string; readonly db: string }[];
   }[];
-  const all = new Set(['root', 'userAdminAnyDatabase', 'userAdmin', 'dbOwner', '__system']);
+  const superuserRoles = new Set(['root', 'userAdminAnyDatabase', 'userAdmin', 'dbOwner', '__system']);
   return users
-    .filter(({ roles }) => roles.some(({ role, db }) => db === 'admin' && all.has(role)))
+    .filter(({ roles }) => roles.some(({ role, db }) => db === 'admin' && superuserRoles.has(role)))
     .map(({ user }) => user);
 }

@@ -25,15 +25,17 @@ export async function readMysqlGrants(session: DatabaseSession): Promise<Grants>
   const rows = await session.query(
     'SELECT grantee AS who, privilege_type AS held, CURRENT_USER() AS me FROM information_schema.user_privileges',
   );
-  const me = String(rows[0]?.['me']);
-  const at = me.lastIndexOf('@');
-  const name = me.slice(0, at);
-  const grantee = `'${name}'@'${me.slice(at + 1)}'`;
-  const held = rows.map((row) => ({ who: String(row['who']), what: String(row['held']) }));
+  const currentUser = String(rows[0]?.['me']);
+  const separatorIndex = currentUser.lastIndexOf('@');
+  const name = currentUser.slice(0, separatorIndex);
+  const grantee = `'${name}'@'${currentUser.slice(separatorIndex + 1)}'`;
+  const grants = rows.map((row) => ({ who: String(row['who']), what: String(row['held']) }));
   return {
     name,
-    own: new Set(held.filter(({ who }) => who === grantee).map(({ what }) => what)),
-    supers: new Set(held.filter(({ what }) => what === 'SUPER').map(({ who }) => who.slice(1, who.lastIndexOf("'@'")))),
+    own: new Set(grants.filter(({ who }) => who === grantee).map(({ what }) => what)),
+    supers: new Set(
+      grants.filter(({ what }) => what === 'SUPER').map(({ who }) => who.slice(1, who.lastIndexOf("'@'"))),
+    ),
   };
 }
 
@@ -49,7 +51,7 @@ export const MYSQL_DEFINER_OBJECT_TABLES = {
 } as const;
 
 /** Reports whether revocation statements check for definers before dropping a user, as those of `db setup` do. */
-export const revocationSqlPreservesMysqlDefiners = (revocation: readonly string[]): boolean =>
+export const keepsDefinersOnRevoke = (revocation: readonly string[]): boolean =>
   revocation.some((one) => /\bdefiner\b/i.test(one));
 
 /**
@@ -57,9 +59,9 @@ export const revocationSqlPreservesMysqlDefiners = (revocation: readonly string[
  * @throws as `DatabaseSession.query`.
  */
 export async function listMysqlDefiners(session: DatabaseSession): Promise<ReadonlySet<string>> {
-  const each = Object.keys(MYSQL_DEFINER_OBJECT_TABLES).map(
+  const queries = Object.keys(MYSQL_DEFINER_OBJECT_TABLES).map(
     (table) => `SELECT definer AS who FROM information_schema.${table}`,
   );
-  const rows = await session.query(each.join(' UNION '));
+  const rows = await session.query(queries.join(' UNION '));
   return new Set(rows.map((row) => String(row['who'])));
 }

@@ -15,30 +15,30 @@ const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
  * @throws `error` if the display name is not its cause; as `issueDatabaseCredential`.
  */
 export async function retryCredentialRequestWithChildToken(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   role: string,
   options: VaultRequestOptions,
   error: unknown,
 ): Promise<DatabaseCredential> {
-  if (!isQuorateError(error, 'server-error') || (await hasPlainName(caller, options))) throw error;
+  if (!isQuorateError(error, 'server-error') || (await hasPlainName(session, options))) throw error;
   const request = { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS };
-  const child = await createChildToken(caller, request, options).catch(() => {
+  const child = await createChildToken(session, request, options).catch(() => {
     throw error;
   });
   try {
     return await issueDatabaseCredential(child.session, mount, role, options);
-  } catch (again) {
+  } catch (retryError) {
     await child.revoke?.();
-    throw again;
+    throw retryError;
   } finally {
     await child.close();
   }
 }
 
-async function hasPlainName(caller: VaultSession, options: VaultRequestOptions): Promise<boolean> {
+async function hasPlainName(session: VaultSession, options: VaultRequestOptions): Promise<boolean> {
   try {
-    return PLAIN_NAME.test(String((await lookUpOwnToken(caller, options))['display_name']));
+    return PLAIN_NAME.test(String((await lookUpOwnToken(session, options))['display_name']));
   } catch {
     return true;
   }

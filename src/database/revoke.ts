@@ -84,14 +84,14 @@ async function disableUser(
   credential: DatabaseCredential,
   { place, prove, timeoutMs, warn }: RevokeRequest,
 ): Promise<DisabledUser> {
-  const at = await place();
-  if (at === undefined) return { closed: false, owns: [] };
-  const [{ openSessionToDisableUser }, databases] = await Promise.all([
+  const loginTarget = await place();
+  if (loginTarget === undefined) return { closed: false, owns: [] };
+  const [{ openDynamicUserSession }, databases] = await Promise.all([
     import('./verify-user-revoked.ts'),
-    at.databases(),
+    loginTarget.databases(),
   ]);
   try {
-    const session = await retry(() => openSessionToDisableUser(databases, at.target, credential), {
+    const session = await retry(() => openDynamicUserSession(databases, loginTarget.target, credential), {
       // While the database restarts, the server cannot revoke anything there either.
       timeoutMs: prove ? Math.min(timeoutMs, DATABASE_WAIT_MS) : 0,
       firstDelayMs: 200,
@@ -121,16 +121,16 @@ async function findObjects(
   active: ActiveLease<DatabaseCredential>,
   { place, issueAnother }: RevokeRequest,
 ): Promise<readonly OwnedDatabaseObjects[]> {
-  const at = await place();
-  if (at?.target.engine !== 'postgresql') return [];
+  const loginTarget = await place();
+  if (loginTarget?.target.engine !== 'postgresql') return [];
   try {
     const as = await issueAnother();
     try {
       const { openAndTestDatabaseSession, findOwnedObjects } = await import('./verify-user-revoked.ts');
-      const databases = await at.databases();
-      const session = await openAndTestDatabaseSession(databases, at.target, as);
+      const databases = await loginTarget.databases();
+      const session = await openAndTestDatabaseSession(databases, loginTarget.target, as);
       try {
-        return await findOwnedObjects({ databases, target: at.target, session, as }, active.secret.username);
+        return await findOwnedObjects({ databases, target: loginTarget.target, session, as }, active.secret.username);
       } finally {
         await session.close();
       }

@@ -9,5 +9,5 @@ export type VaultSession = VaultTokenSession;
 const NO_POLICY_HINT = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 
 /** Returns the error for a failed request whose status has no special meaning. See `serverRefusal`. */
-export const databaseEngineError = (asked: string, reply: VaultResponse, hint?: string): QuorateError =>
-  serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY_HINT : undefined));
+export const databaseEngineError = (request: string, response: VaultResponse, hint?: string): QuorateError =>
+  serverRefusal('the server', request, response, hint ?? (response.status === 403 ? NO_POLICY_HINT : undefined));

@@ -42,16 +42,19 @@ export async function openDatabaseSessionMonitor(
   const password = credential.password.clone();
   const logIn = (): Promise<DatabaseSession> =>
     databases.open(target, username, password, { timeout: LOGIN_TIMEOUT_MS, statementTimeout: LOGIN_TIMEOUT_MS });
-  let without: 'none' | 'unknown' = 'unknown';
+  let stateWithoutSession: 'none' | 'unknown' = 'unknown';
   const session = await logIn().catch((error: unknown) => {
-    if (isQuorateError(error, 'database-denied')) without = 'none';
+    if (isQuorateError(error, 'database-denied')) stateWithoutSession = 'none';
     return undefined;
   });
   return {
     async ask() {
       try {
-        const open = session === undefined ? without : await pollSessionState(session, LIVENESS_QUERIES[target.engine]);
-        return { session: open, login: (await testDatabaseLogin(logIn)).login };
+        const sessionState =
+          session === undefined
+            ? stateWithoutSession
+            : await pollSessionState(session, LIVENESS_QUERIES[target.engine]);
+        return { session: sessionState, login: (await testDatabaseLogin(logIn)).login };
       } finally {
         password.wipe();
         await session?.close();
@@ -72,13 +75,10 @@ const LIVENESS_QUERIES: Readonly<Record<DatabaseEngine, string>> = {
 };
 
 /** Returns a session's state. Polls several times, because a session ends shortly after it is told to terminate. */
-async function pollSessionState(
-  session: DatabaseSession,
-  question: string,
-): Promise<DatabaseRevocationCheck['session']> {
+async function pollSessionState(session: DatabaseSession, query: string): Promise<DatabaseRevocationCheck['session']> {
   for (let tries = 1; tries <= MAX_SESSION_CHECKS; tries += 1) {
     try {
-      await session.query(question);
+      await session.query(query);
     } catch (error) {
       return isQuorateError(error, 'database-timeout') ? 'unknown' : 'ended';
     }
@@ -148,7 +148,7 @@ export async function openAndTestDatabaseSession(
  * Logs in as the dynamic user.
  * @throws QuorateError as `DatabaseConnector.open`.
  */
-export async function openSessionToDisableUser(
+export async function openDynamicUserSession(
   databases: DatabaseConnector,
   target: DatabaseAddress,
   credential: DatabaseCredential,
@@ -161,7 +161,7 @@ export async function openSessionToDisableUser(
     await session.close();
   };
   /** Terminates and counts the user's other sessions. Throws if this session itself has ended. */
-  const others = async (): Promise<number | undefined> => {
+  const terminateAndCountOthers = async (): Promise<number | undefined> => {
     for (let tries = 1; ; tries += 1) {
       const count = await countOtherSessions(session, engine);
       if (count === 0 || tries === SESSION_TRIES) return count;
@@ -177,7 +177,7 @@ export async function openSessionToDisableUser(
       try {
         const isClosed = await dropPassword(session, engine, `${randomBytes(24).toString('base64url')}-aA1`);
         await terminateOtherSessions(session, engine);
-        isLoginClosed = (await others()) === 0 && isClosed;
+        isLoginClosed = (await terminateAndCountOthers()) === 0 && isClosed;
       } catch {
         isLoginClosed = false;
       }
@@ -186,16 +186,16 @@ export async function openSessionToDisableUser(
     owned: () => findOwnedObjects({ databases, target, session, as: credential }, credential.username).catch(() => []),
     async ask() {
       try {
-        const { session: left, cause } = await checkRemainingSessions(others);
+        const { session: sessionState, cause } = await checkRemainingSessions(terminateAndCountOthers);
         await terminateOwnSession(session, engine).catch(() => undefined);
         const login = await testDatabaseLogin(() =>
           openAndTestDatabaseSession(databases, target, { ...credential, password }),
         );
         // A pooler that lost its connection makes the query time out. The user had no other session, so none remains.
-        if (left === 'unknown' && isLoginClosed && login.login === 'refused')
+        if (sessionState === 'unknown' && isLoginClosed && login.login === 'refused')
           return { session: 'none', login: 'refused' };
-        const why = cause ?? login.cause;
-        return { session: left, login: login.login, ...omitUndefined({ cause: why }) };
+        const reason = cause ?? login.cause;
+        return { session: sessionState, login: login.login, ...omitUndefined({ cause: reason }) };
       } finally {
         await close();
       }
@@ -206,9 +206,9 @@ export async function openSessionToDisableUser(
 type State = Pick<DatabaseRevocationCheck, 'session' | 'cause'>;
 
 /** Returns the state of the user's sessions. The revocation may have terminated this session too, or left it open. */
-async function checkRemainingSessions(others: () => Promise<number | undefined>): Promise<State> {
+async function checkRemainingSessions(terminateAndCountOthers: () => Promise<number | undefined>): Promise<State> {
   try {
-    return { session: (await others()) === 0 ? 'none' : 'open' };
+    return { session: (await terminateAndCountOthers()) === 0 ? 'none' : 'open' };
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     return error.code === 'database-timeout' ? { session: 'unknown', cause: error.message } : { session: 'ended' };
@@ -227,7 +227,7 @@ const PG_OTHER_SESSIONS_SQL =
   'usesysid = (SELECT usesysid FROM pg_stat_activity WHERE pid = pg_backend_pid()) AND pid <> pg_backend_pid()';
 
 /** Wraps SQL to run as the user itself. While acting as its group, a role has no privileges over itself. */
-const wrapAsSessionUser = (what: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; ${what} END $$`;
+const wrapAsSessionUser = (sql: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; ${sql} END $$`;
 
 /**
  * A SQL condition for the current user's other sessions. The host follows the last @. Other users' sessions are visible
@@ -281,12 +281,16 @@ async function terminateOwnSession(session: DatabaseSession, engine: DatabaseEng
  * @returns false if the database does not support that.
  * @throws as `DatabaseSession.query`.
  */
-async function dropPassword(session: DatabaseSession, engine: DatabaseEngine, random: string): Promise<boolean> {
+async function dropPassword(
+  session: DatabaseSession,
+  engine: DatabaseEngine,
+  randomPassword: string,
+): Promise<boolean> {
   if (engine === 'postgresql') {
     await session.query(wrapAsSessionUser("EXECUTE format('ALTER ROLE %I PASSWORD NULL', session_user);"));
   } else if (engine === 'mysql') {
     // MySQL takes the password, and MariaDB its hash. In both, an account without a password would accept logins.
-    await session.query('SET PASSWORD = /*M! PASSWORD( */ ? /*M! ) */', [random]);
+    await session.query('SET PASSWORD = /*M! PASSWORD( */ ? /*M! ) */', [randomPassword]);
   } else {
     return false;
   }
@@ -331,11 +335,11 @@ export async function findOwnedObjects(
       const database = String(name);
       if (here === true) return { database, objects: await describeOwnedObjects(session, username) };
       try {
-        const there = await databases.open({ ...target, database }, as.username, as.password);
+        const otherSession = await databases.open({ ...target, database }, as.username, as.password);
         try {
-          return { database, objects: await describeOwnedObjects(there, username) };
+          return { database, objects: await describeOwnedObjects(otherSession, username) };
         } finally {
-          await there.close();
+          await otherSession.close();
         }
       } catch {
         return { database, objects: [] };

@@ -14,7 +14,7 @@ import {
   type MpcNodeDeployment,
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
-  buildBootTlsArguments,
+  buildNodeBootTlsFlags,
 } from './mpc-node-environment-variables.ts';
 
 export interface KubernetesOptions extends NodeNetworkOptions {
@@ -52,7 +52,7 @@ const [HOME, TOKENS, CA] = ['/var/lib/quorate', '/run/quorate-login', '/etc/quor
  */
 export function buildMpcNodeKubernetesManifests(
   deployment: MpcNodeDeployment,
-  others: readonly MpcNodeDeployment[],
+  otherNodes: readonly MpcNodeDeployment[],
   options: KubernetesOptions,
 ): readonly KubernetesManifest[] {
   const namespace = getNodeNamespace(deployment);
@@ -86,7 +86,7 @@ export function buildMpcNodeKubernetesManifests(
       // Kubernetes does not know how many other nodes are available, so operators decide when to evict this one.
       spec: { maxUnavailable: 0, unhealthyPodEvictionPolicy: 'AlwaysAllow', selector: { matchLabels: labels } },
     },
-    ...buildNetworkPolicies(others, options, metadata),
+    ...buildNetworkPolicies(otherNodes, options, metadata),
   ];
 }
 
@@ -111,8 +111,8 @@ function buildStatefulSet(
 ): StatefulSet {
   const { wallet, wait, program } = deployment;
   const { image, port, login, maintenance, probes, memory } = options;
-  const waiting = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment)];
-  const boot = ['quorate', 'node', 'boot', wallet, ...waiting, '--exec', '--', ...program];
+  const bootOptions = ['--wait', wait.toString(), ...buildNodeBootTlsFlags(deployment)];
+  const bootCommand = ['quorate', 'node', 'boot', wallet, ...bootOptions, '--exec', '--', ...program];
   const matchLabels = { ...metadata.labels };
   const environment = {
     ...buildMpcNodeEnvironmentVariables(deployment),
@@ -150,7 +150,7 @@ function buildStatefulSet(
             {
               name: 'node',
               image,
-              command: maintenance ? ['sleep', 'infinity'] : boot,
+              command: maintenance ? ['sleep', 'infinity'] : bootCommand,
               env,
               ports: [{ name: 'mpc', containerPort: port }],
               ...(probes && !maintenance ? buildProbes(deployment) : {}),
@@ -207,14 +207,14 @@ function buildRenewalContainer(
   env: EnvVar[],
   volumeMounts: Container['volumeMounts'],
 ): Container {
-  const renew = `quorate node tls ${wallet} --output ${NODE_TLS_FOLDER}`;
+  const renewCommand = `quorate node tls ${wallet} --output ${NODE_TLS_FOLDER}`;
   return {
     name: 'tls',
     image,
     command: [
       'sh',
       '-c',
-      `trap exit TERM; while sleep 21600 & wait $!; do until ${renew}; do sleep 900 & wait $!; done; done`,
+      `trap exit TERM; while sleep 21600 & wait $!; do until ${renewCommand}; do sleep 900 & wait $!; done; done`,
     ],
     env,
     resources: { requests: { cpu: '10m', memory: '128Mi' }, limits: { memory: '128Mi' } },
@@ -255,11 +255,11 @@ interface ResourceMetadata {
 
 /** Builds a default-deny policy, and a policy that allows the node its Vault server, DNS and the other nodes. */
 function buildNetworkPolicies(
-  others: readonly MpcNodeDeployment[],
+  otherNodes: readonly MpcNodeDeployment[],
   { port, server, elsewhere, dns }: NodeNetworkOptions,
   metadata: ResourceMetadata,
 ): readonly NetworkPolicy[] {
-  const peers = others.flatMap((other): NetworkPolicyPeer[] => {
+  const peers = otherNodes.flatMap((other): NetworkPolicyPeer[] => {
     const networks = elsewhere.get(other.node);
     return networks === undefined ? [buildPodPeer(other)] : toIpBlocks(networks);
   });

@@ -25,19 +25,19 @@ export interface MpcNodeDeployment {
 export const NODE_TLS_FOLDER = '/run/quorate-tls';
 
 /** Returns the arguments that make `quorate node boot` write the node's certificate first. */
-export const buildBootTlsArguments = ({ tlsRoots }: MpcNodeDeployment): readonly string[] =>
+export const buildNodeBootTlsFlags = ({ tlsRoots }: MpcNodeDeployment): readonly string[] =>
   tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER];
 
 /** Returns the environment variables for `quorate node boot`, except the auth settings. */
 export function buildMpcNodeEnvironmentVariables(deployment: MpcNodeDeployment): Readonly<Record<string, string>> {
   const { node, threshold, signingKeys, tlsRoots, addresses, mount, namespace, clusterId } = deployment;
-  const words = (pinned: ReadonlyMap<string, string>): string =>
-    [...pinned].map(([name, value]) => `${name}=${value}`).join(' ');
+  const formatPairs = (valuesByNode: ReadonlyMap<string, string>): string =>
+    [...valuesByNode].map(([name, value]) => `${name}=${value}`).join(' ');
   return {
     QUORATE_NODE_NAME: node,
     QUORATE_THRESHOLD: threshold.toString(),
-    QUORATE_SIGNING_KEYS: words(signingKeys),
-    ...(tlsRoots === undefined ? {} : { QUORATE_TLS_ROOTS: words(tlsRoots) }),
+    QUORATE_SIGNING_KEYS: formatPairs(signingKeys),
+    ...(tlsRoots === undefined ? {} : { QUORATE_TLS_ROOTS: formatPairs(tlsRoots) }),
     ...safeguardVariables(deployment),
     QUORATE_MOUNT: mount,
     ...omitUndefined({ QUORATE_CLUSTER_ID: clusterId }),

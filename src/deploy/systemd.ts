@@ -2,7 +2,7 @@ import {
   type MpcNodeDeployment,
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
-  buildBootTlsArguments,
+  buildNodeBootTlsFlags,
 } from './mpc-node-environment-variables.ts';
 
 interface UnitOptions {
@@ -65,8 +65,8 @@ export function renderMpcNodeSystemdUnit(
     QUORATE_NODE_HOME: '%S/quorate',
     QUORATE_LOGIN: login,
   };
-  const ready = programNotifies ? [] : ['--ready'];
-  const options = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment), ...ready];
+  const readyArgs = programNotifies ? [] : ['--ready'];
+  const options = ['--wait', wait.toString(), ...buildNodeBootTlsFlags(deployment), ...readyArgs];
   const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
   return [
     '[Unit]',
@@ -176,11 +176,11 @@ function environmentLines(environment: Readonly<Record<string, string>>): readon
 }
 
 function renderExecStart(command: readonly string[]): string {
-  return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoteSystemdArgument(word))).join(' ')}`;
+  return `ExecStart=${command.map((arg, index) => (index === 0 ? arg : quoteSystemdArgument(arg))).join(' ')}`;
 }
 
-/** Quotes an argument for a unit file (systemd.service(5), "Command lines"). `specifiers` keeps `%S` and the like. */
-export function quoteSystemdArgument(word: string, specifiers = false): string {
-  const plain = specifiers ? word : word.replaceAll('%', '%%').replaceAll('$', '$$$$');
-  return /^[\w@%+=:,./-]+$/.test(plain) ? plain : `"${plain.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
+/** Quotes an argument for a unit file (systemd.service(5), "Command lines"). `keepSpecifiers` keeps `%S` and the like. */
+export function quoteSystemdArgument(arg: string, keepSpecifiers = false): string {
+  const escaped = keepSpecifiers ? arg : arg.replaceAll('%', '%%').replaceAll('$', '$$$$');
+  return /^[\w@%+=:,./-]+$/.test(escaped) ? escaped : `"${escaped.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 }

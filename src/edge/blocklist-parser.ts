@@ -24,19 +24,19 @@ const MIN_PREFIX_BITS = { 4: 8, 6: 19 } as const;
  */
 export function parseBlocklist(text: string): ParsedBlocklist {
   const isJson = /^\s*(?:[[{]|null\s*$)/.test(text);
-  const words = isJson ? parseCrowdsecBans(text) : parseLineEntries(text);
+  const entries = isJson ? parseCrowdsecBans(text) : parseLineEntries(text);
   const networks = new Set<string>();
   const tooWide: string[] = [];
   let [strange, addresses] = [0, 0];
-  for (const word of words) {
-    const [address = '', length, ...more] = word.split('/');
+  for (const entry of entries) {
+    const [address = '', length, ...extraParts] = entry.split('/');
     const family = isIP(address);
     const bits = family === 6 ? 128 : 32;
     const prefix = length === undefined ? bits : /^\d{1,3}$/.test(length) ? Number(length) : -1;
-    if ((family !== 4 && family !== 6) || more.length > 0 || prefix < 0 || prefix > bits) strange += 1;
-    else if (prefix < MIN_PREFIX_BITS[family]) tooWide.push(word);
+    if ((family !== 4 && family !== 6) || extraParts.length > 0 || prefix < 0 || prefix > bits) strange += 1;
+    else if (prefix < MIN_PREFIX_BITS[family]) tooWide.push(entry);
     else {
-      networks.add(prefix === bits ? address : word);
+      networks.add(prefix === bits ? address : entry);
       if (family === 4) addresses += 2 ** (32 - prefix);
     }
   }
@@ -45,14 +45,14 @@ export function parseBlocklist(text: string): ParsedBlocklist {
     tooWide,
     strange,
     isSweeping: addresses > 2 ** 31,
-    isBare: isJson && words.length === 0,
+    isBare: isJson && entries.length === 0,
   };
 }
 
 function parseLineEntries(text: string): string[] {
   return text.split(/\r\n|\n|\r/).flatMap((line) => {
-    const [word = ''] = line.trim().split(/[\s#;,]/);
-    return word === '' ? [] : [word];
+    const [entry = ''] = line.trim().split(/[\s#;,]/);
+    return entry === '' ? [] : [entry];
   });
 }
 
@@ -64,21 +64,21 @@ const INVALID_ENTRY = ['unknown'];
  * `cscli` 1.4.6 prints `null`.
  */
 function parseCrowdsecBans(text: string): readonly string[] {
-  let found: unknown;
+  let parsed: unknown;
   try {
-    found = JSON.parse(text);
+    parsed = JSON.parse(text);
   } catch {
     return INVALID_ENTRY;
   }
-  const within = (value: unknown): readonly string[] => {
+  const collectBans = (value: unknown): readonly string[] => {
     if (value === null) return [];
-    if (Array.isArray(value)) return value.flatMap(within);
+    if (Array.isArray(value)) return value.flatMap(collectBans);
     if (!isRecord(value)) return INVALID_ENTRY;
-    if ('decisions' in value) return within(value['decisions']);
+    if ('decisions' in value) return collectBans(value['decisions']);
     const { value: address, scope, type } = value;
     // An API error is not a decision, and must not empty the blocklist.
     if (typeof address !== 'string' || typeof scope !== 'string') return INVALID_ENTRY;
     return type === 'ban' && /^(?:ip|range)$/i.test(scope) ? [address] : [];
   };
-  return within(found);
+  return collectBans(parsed);
 }

@@ -37,60 +37,67 @@ type BlockedNetworks = ReadonlyMap<string, readonly string[]>;
  */
 export async function refreshBlocklists(
   sources: readonly BlocklistSource[],
-  before: BlockedNetworks,
+  previous: BlockedNetworks,
 ): Promise<{ readonly refused: BlockedNetworks; readonly findings: readonly Finding[] }> {
   const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
-    const about = createNamedCheckId('list', name);
-    const last = before.get(name) ?? [];
-    const keep = (why: string): void => {
-      refused.set(name, last);
-      const kept = last.length === 0 ? 'this list blocks no addresses' : `keeping its ${last.length} previous entries`;
-      findings.push(errorFinding(about, `${why}: ${kept}`, 'Check the job that downloads this blocklist.'));
+    const checkId = createNamedCheckId('list', name);
+    const previousNetworks = previous.get(name) ?? [];
+    const keepPrevious = (reason: string): void => {
+      refused.set(name, previousNetworks);
+      const kept =
+        previousNetworks.length === 0
+          ? 'this list blocks no addresses'
+          : `keeping its ${previousNetworks.length} previous entries`;
+      findings.push(errorFinding(checkId, `${reason}: ${kept}`, 'Check the job that downloads this blocklist.'));
     };
     try {
       const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
       if (networks.length === 0 && !isBare) {
-        keep('contains no IP addresses');
+        keepPrevious('contains no IP addresses');
         continue;
       }
       if (strange > networks.length) {
-        keep('contains mostly invalid entries');
+        keepPrevious('contains mostly invalid entries');
         continue;
       }
       if (isSweeping) {
-        keep('would block most of the Internet');
+        keepPrevious('would block most of the Internet');
         continue;
       }
       refused.set(name, networks);
       const size = formatCount(networks.length, 'network', 'networks');
       if (age > oldest) {
         findings.push(
-          errorFinding(about, `is ${formatDuration(age)} old: ${size}`, 'Check the job that downloads this blocklist.'),
+          errorFinding(
+            checkId,
+            `is ${formatDuration(age)} old: ${size}`,
+            'Check the job that downloads this blocklist.',
+          ),
         );
       } else {
-        findings.push(okFinding(about, size));
+        findings.push(okFinding(checkId, size));
       }
       if (strange > 0)
-        findings.push(warningFinding(about, `skipped ${formatCount(strange, 'invalid entry', 'invalid entries')}`));
+        findings.push(warningFinding(checkId, `skipped ${formatCount(strange, 'invalid entry', 'invalid entries')}`));
       if (tooWide.length > 0) {
         findings.push(
-          warningFinding(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
+          warningFinding(checkId, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
         );
       }
     } catch (error) {
-      keep(error instanceof Error ? error.message : 'cannot be read');
+      keepPrevious(error instanceof Error ? error.message : 'cannot be read');
     }
   }
   return { refused, findings };
 }
 
 /** Renders an HAProxy map file. A network that is in several lists is attributed to the first. */
-export function renderBlocklistMap(refused: BlockedNetworks): string {
+export function renderBlocklistMap(blocked: BlockedNetworks): string {
   const seen = new Set<string>();
   const lines: string[] = [];
-  for (const [name, networks] of refused) {
+  for (const [name, networks] of blocked) {
     for (const network of networks) {
       if (seen.has(network)) continue;
       seen.add(network);
@@ -101,13 +108,13 @@ export function renderBlocklistMap(refused: BlockedNetworks): string {
 }
 
 export function parseBlocklistMap(text: string): BlockedNetworks {
-  const refused = new Map<string, string[]>();
+  const blocked = new Map<string, string[]>();
   for (const line of text.split('\n')) {
     const [network = '', name] = line.split(' ');
     if (name === undefined) continue;
-    const own = refused.get(name);
-    if (own === undefined) refused.set(name, [network]);
-    else own.push(network);
+    const networks = blocked.get(name);
+    if (networks === undefined) blocked.set(name, [network]);
+    else networks.push(network);
   }
-  return refused;
+  return blocked;
 }

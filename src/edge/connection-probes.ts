@@ -18,21 +18,21 @@ type TcpProbeResult =
 export function probeTcpPort(host: string, port: number): Promise<TcpProbeResult> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
-    const end = (reached: TcpProbeResult): void => {
+    const finish = (result: TcpProbeResult): void => {
       socket.destroy();
-      resolve(reached);
+      resolve(result);
     };
     socket.setTimeout(PROBE_TIMEOUT_MS, () => {
-      end({ taken: false, how: 'silent' });
+      finish({ taken: false, how: 'silent' });
     });
     socket.once('connect', () => {
-      end({ taken: true, from: (socket.localAddress ?? '').replace(/^::ffff:/, '') });
+      finish({ taken: true, from: (socket.localAddress ?? '').replace(/^::ffff:/, '') });
     });
     socket.once('error', ({ code }: NodeJS.ErrnoException) => {
       if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') {
         reject(new QuorateError('server-unreachable', `cannot resolve the host name ${host}`));
       } else {
-        end({ taken: false, how: code === 'ETIMEDOUT' ? 'silent' : 'refused' });
+        finish({ taken: false, how: code === 'ETIMEDOUT' ? 'silent' : 'refused' });
       }
     });
   });
@@ -67,34 +67,34 @@ export function probeTlsHandshake(
   return new Promise((resolve) => {
     const socket = connect({ host, port, ...omitUndefined({ localAddress: from }) });
     let isConnected = false;
-    const end = (outcome: TlsProbeResult): void => {
+    const finish = (outcome: TlsProbeResult): void => {
       socket.destroy();
       resolve(outcome);
     };
-    const closed = (error?: NodeJS.ErrnoException): void => {
+    const onClose = (error?: NodeJS.ErrnoException): void => {
       // Node may report the connection and its reset together.
-      end(isConnected || error?.code === 'ECONNRESET' ? 'closes' : 'silent');
+      finish(isConnected || error?.code === 'ECONNRESET' ? 'closes' : 'silent');
     };
-    const watch = (one: Socket): void => {
-      one.on('error', closed);
-      one.once('close', () => {
-        closed();
+    const watchForClose = (stream: Socket): void => {
+      stream.on('error', onClose);
+      stream.once('close', () => {
+        onClose();
       });
     };
-    watch(socket);
+    watchForClose(socket);
     socket.setTimeout(PROBE_TIMEOUT_MS, () => {
-      end('silent');
+      finish('silent');
     });
     socket.once('connect', () => {
       isConnected = true;
-      const secured = connectTls({ socket, rejectUnauthorized: false, ...identity });
-      watch(secured);
-      secured.once('secureConnect', () => {
-        if (asks) secured.write(SEAL_STATUS_REQUEST);
-        else end('greets');
+      const tlsSocket = connectTls({ socket, rejectUnauthorized: false, ...identity });
+      watchForClose(tlsSocket);
+      tlsSocket.once('secureConnect', () => {
+        if (asks) tlsSocket.write(SEAL_STATUS_REQUEST);
+        else finish('greets');
       });
-      secured.once('data', () => {
-        end('greets');
+      tlsSocket.once('data', () => {
+        finish('greets');
       });
     });
   });

@@ -25,27 +25,27 @@ export function listBlockedCountryNetworks(database: Uint8Array, { codes, refuse
   const networks: string[] = [];
   try {
     const reader = new Reader<CountryResponse>(Buffer.from(database));
-    const known = new Set<string>();
+    const knownCodes = new Set<string>();
     for (const space of reader.metadata.ipVersion === 6 ? [V4, V6] : [V4]) {
-      for (let at: bigint = space.first; at < space.end;) {
-        const repeated =
-          space === V6 ? IPV4_TUNNEL_RANGES.find(({ first, end }) => at >= first && at < end) : undefined;
-        if (repeated !== undefined) {
-          at = repeated.end;
+      for (let position: bigint = space.first; position < space.end;) {
+        const tunnelRange =
+          space === V6 ? IPV4_TUNNEL_RANGES.find(({ first, end }) => position >= first && position < end) : undefined;
+        if (tunnelRange !== undefined) {
+          position = tunnelRange.end;
           continue;
         }
-        const address = space === V4 ? formatIpv4(at) : formatIpv6(at);
-        const [found, prefix] = reader.getWithPrefixLength(address);
-        const code = found?.country?.iso_code ?? found?.registered_country?.iso_code;
+        const address = space === V4 ? formatIpv4(position) : formatIpv6(position);
+        const [record, prefix] = reader.getWithPrefixLength(address);
+        const code = record?.country?.iso_code ?? record?.registered_country?.iso_code;
         if (code !== undefined) {
-          known.add(code);
+          knownCodes.add(code);
           if (codes.has(code) === (refused === 'these')) networks.push(`${address}/${prefix}`);
         }
         const size = 1n << BigInt(space.bits - prefix);
-        at = (at / size + 1n) * size;
+        position = (position / size + 1n) * size;
       }
     }
-    if (known.size > 0) return networks;
+    if (knownCodes.size > 0) return networks;
   } catch {
     // The library's errors refer to positions in the file, so report a general error below.
   }

@@ -25,7 +25,7 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
   const leader = leaderPort === undefined ? undefined : formatHostPort(listen, leaderPort);
   const [source] = proxies.length === 1 ? proxies : [];
   // Host names are re-resolved at run time, and HAProxy starts even if one does not resolve.
-  const isNamed = frontends.some(({ host }) => isIP(host) === 0);
+  const usesHostNames = frontends.some(({ host }) => isIP(host) === 0);
   const server = ({ peer, host, port }: PeerHaproxyFrontend): string =>
     [
       `  server ${peer} ${formatHostPort(host, port)}`,
@@ -57,7 +57,7 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
     '  timeout client 5m',
     '  timeout server 5m',
     '',
-    ...(isNamed ? ['resolvers system', '  parse-resolv-conf', ''] : []),
+    ...(usesHostNames ? ['resolvers system', '  parse-resolv-conf', ''] : []),
     '# An entry for each client address (for each /64 of IPv6), shared by all frontends.',
     'backend addresses',
     '  stick-table type ipv6 size 200k expire 10m store conn_cur,conn_rate(10s)',
@@ -71,26 +71,27 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
     '# Ceremonies speak to each peer by itself, also to a sealed one: no health check decides here.',
     ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
   ];
-  const from = source === undefined ? '' : ` source ${source}`;
-  return [...lines, ...renderMtlsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
+  const sourceOption = source === undefined ? '' : ` source ${source}`;
+  return [...lines, ...renderMtlsFrontend(edge, renderConnectionRules(edge), sourceOption)].join('\n');
 }
 
 function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeProxyTopology): string[] {
-  const most = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
+  const connectionLimit = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
   // A blocklist that contains every address, or 10.0.0.0/8, must not lock out the cluster's own nodes.
-  const known = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));
-  const own = known.length > 0 ? known : PRIVATE_NETWORKS;
+  const configuredNetworks = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));
+  const exemptNetworks = configuredNetworks.length > 0 ? configuredNetworks : PRIVATE_NETWORKS;
   return [
     ...(refuses
       ? [
-          `  acl own src ${own.join(' ')}`,
+          `  acl own src ${exemptNetworks.join(' ')}`,
           `  tcp-request connection reject if !own { src,map_ip(${BLOCKLIST_MAP_FILE}) -m found }`,
         ]
       : []),
     '  # The most connections of one address, new in ten seconds and open: by the nodes that stand behind it.',
-    `  tcp-request connection set-var(sess.most) int(${most(otherNodes)})`,
+    `  tcp-request connection set-var(sess.most) int(${connectionLimit(otherNodes)})`,
     ...networks.map(
-      ({ network, nodes }) => `  tcp-request connection set-var(sess.most) int(${most(nodes)}) if { src ${network} }`,
+      ({ network, nodes }) =>
+        `  tcp-request connection set-var(sess.most) int(${connectionLimit(nodes)}) if { src ${network} }`,
     ),
     // Only accepted connections are counted, so that nodes are not locked out by their retries.
     `  tcp-request connection reject if ${renderLimitReached('conn_rate')} || ${renderLimitReached('conn_cur')}`,

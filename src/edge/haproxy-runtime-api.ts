@@ -11,33 +11,34 @@ const RUNTIME_API_TIMEOUT_MS = 30_000;
  * @throws QuorateError `server-unreachable` if HAProxy does not respond, `server-error` if it rejects a command.
  */
 export async function replaceHaproxyMap(socket: string, file: string, text: string): Promise<void> {
-  const said = await sendRuntimeCommand(socket, `prepare map ${file}\n`);
-  const version = /New version created: (\d+)/.exec(said)?.[1];
+  const response = await sendRuntimeCommand(socket, `prepare map ${file}\n`);
+  const version = /New version created: (\d+)/.exec(response)?.[1];
   if (version === undefined) {
     throw new QuorateError('server-error', `HAProxy has not loaded the map ${file}`, {
       hint: 'Restart HAProxy with the haproxy.cfg that quorate deploy haproxy generates.',
     });
   }
-  for (let at = 0; at < text.length;) {
+  for (let offset = 0; offset < text.length;) {
     const end =
-      text.length - at <= MAX_MAP_CHUNK_CHARACTERS
+      text.length - offset <= MAX_MAP_CHUNK_CHARACTERS
         ? text.length
-        : text.lastIndexOf('\n', at + MAX_MAP_CHUNK_CHARACTERS) + 1;
-    await runCommandOrThrow(socket, `add map @${version} ${file} <<\n${text.slice(at, end)}\n`);
-    at = end;
+        : text.lastIndexOf('\n', offset + MAX_MAP_CHUNK_CHARACTERS) + 1;
+    await runCommandOrThrow(socket, `add map @${version} ${file} <<\n${text.slice(offset, end)}\n`);
+    offset = end;
   }
   await runCommandOrThrow(socket, `commit map @${version} ${file}\n`);
 }
 
 async function runCommandOrThrow(socket: string, command: string): Promise<void> {
-  const said = (await sendRuntimeCommand(socket, command)).trim();
-  if (said !== '') throw new QuorateError('server-error', `HAProxy rejected the blocklist: ${said.slice(0, 200)}`);
+  const response = (await sendRuntimeCommand(socket, command)).trim();
+  if (response !== '')
+    throw new QuorateError('server-error', `HAProxy rejected the blocklist: ${response.slice(0, 200)}`);
 }
 
 function sendRuntimeCommand(path: string, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ path });
-    let said = '';
+    let response = '';
     const fail = (): void => {
       socket.destroy();
       reject(
@@ -49,10 +50,10 @@ function sendRuntimeCommand(path: string, command: string): Promise<string> {
     socket.setTimeout(RUNTIME_API_TIMEOUT_MS, fail);
     socket.on('error', fail);
     socket.on('data', (chunk) => {
-      said += chunk.toString();
+      response += chunk.toString();
     });
     socket.on('end', () => {
-      resolve(said);
+      resolve(response);
     });
     // HAProxy responds to one command, and then closes the connection.
     socket.write(command);

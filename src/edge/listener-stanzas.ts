@@ -16,18 +16,18 @@ export function renderListenerStanza(
   edge: EdgeProxyTopology,
 ): string {
   const { proxies, certificate, key, clients } = edge;
-  const on = isIP(host) === 0 ? '0.0.0.0' : host;
-  const known = (proxies.length === 0 ? [PLACEHOLDER_PROXY_ADDRESS] : proxies).join(',');
+  const bindHost = isIP(host) === 0 ? '0.0.0.0' : host;
+  const authorizedAddresses = (proxies.length === 0 ? [PLACEHOLDER_PROXY_ADDRESS] : proxies).join(',');
   return [
     'listener "tcp" {',
-    `  address         = "${formatHostPort(on, port)}"`,
+    `  address         = "${formatHostPort(bindHost, port)}"`,
     '  # A second listener needs one of its own.',
-    `  cluster_address = "${formatHostPort(on, port + 1)}"`,
+    `  cluster_address = "${formatHostPort(bindHost, port + 1)}"`,
     `  tls_cert_file   = "${certificate}"`,
     `  tls_key_file    = "${key}"`,
     '  # Never deny_unauthorized: in OpenBao one connection of a stranger then ends the listener until a restart.',
     '  proxy_protocol_behavior         = "allow_authorized"',
-    `  proxy_protocol_authorized_addrs = "${known}"`,
+    `  proxy_protocol_authorized_addrs = "${authorizedAddresses}"`,
     '  # quorate edge check reads this header to learn which peer answered.',
     `  custom_response_headers { "default" = { "${PEER_NAME_HEADER}" = ["${peer}"] } }`,
     '}',
@@ -37,13 +37,13 @@ export function renderListenerStanza(
       : [
           '# For the clients frontend, which terminates TLS.',
           'listener "tcp" {',
-          `  address         = "${formatHostPort(on, clientsPort)}"`,
-          `  cluster_address = "${formatHostPort(on, clientsPort + 1)}"`,
+          `  address         = "${formatHostPort(bindHost, clientsPort)}"`,
+          `  cluster_address = "${formatHostPort(bindHost, clientsPort + 1)}"`,
           `  tls_cert_file   = "${certificate}"`,
           `  tls_key_file    = "${key}"`,
           `  tls_client_ca_file                    = "${clients['proxies-authority']}"`,
           '  tls_require_and_verify_client_cert    = true',
-          `  x_forwarded_for_authorized_addrs      = "${known}"`,
+          `  x_forwarded_for_authorized_addrs      = "${authorizedAddresses}"`,
           '  # Documented as true where they are not set; in OpenBao 2.7.2 they are false then.',
           '  x_forwarded_for_reject_not_present    = true',
           '  x_forwarded_for_reject_not_authorized = true',

@@ -77,17 +77,17 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
   readonly rules: readonly string[];
 } {
   const classes = edge.classes.filter(({ paths }) => paths.length > 0);
-  const others = [...classes.map(({ name }) => `!${name}`), '!exempt'].join(' ');
+  const unclassifiedCondition = [...classes.map(({ name }) => `!${name}`), '!exempt'].join(' ');
   const byAddress = [
     ...classes.map(({ name, perNode }) => ({ table: `${name}-by-address`, perNode, condition: name })),
-    { table: 'requests-by-address', perNode: REQUESTS_PER_MINUTE_PER_NODE, condition: others },
+    { table: 'requests-by-address', perNode: REQUESTS_PER_MINUTE_PER_NODE, condition: unclassifiedCondition },
   ];
   const table = (name: string, type: string): readonly string[] => [
     `backend ${name}`,
     `  stick-table type ${type} size 200k expire 10m store http_req_rate(60s)`,
     '',
   ];
-  const tooMany = (text: string): string => `${renderErrorResponseRule(429, text)} hdr Retry-After 5`;
+  const renderRateLimitRule = (text: string): string => `${renderErrorResponseRule(429, text)} hdr Retry-After 5`;
   return {
     tables: [
       '# Requests in a minute, by client certificate and by address.',
@@ -106,7 +106,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
               ],
         ),
         `  http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`,
-        `  ${tooMany(HAPROXY_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
+        `  ${renderRateLimitRule(HAPROXY_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
       ]),
       `  acl exempt path ${RATE_LIMIT_EXEMPT_PATHS.map((path) => `/v1/${path}`).join(' ')}`,
       `  http-request set-var(txn.nodes) int(${edge.otherNodes})`,
@@ -115,7 +115,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
       ),
       // Only admitted requests are tracked, so that one node's retries do not lock out the others at its address.
       ...byAddress.flatMap(({ table: name, perNode, condition }) => [
-        `  ${tooMany(HAPROXY_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
+        `  ${renderRateLimitRule(HAPROXY_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
         `  http-request track-sc2 ${STICK_TABLE_CLIENT_KEY} table ${name} if ${condition}`,
       ]),
     ],

@@ -9,8 +9,8 @@ export function buildServerNetworkPolicy(edge: EdgeProxyTopology): Readonly<Reco
   const { pods, proxies, frontends, clients } = edge;
   if (pods === undefined) return undefined;
   const servers = { podSelector: { matchLabels: pods.labels } };
-  const ports = (numbers: readonly number[]): readonly object[] =>
-    [...new Set(numbers)].map((port) => ({ protocol: 'TCP', port }));
+  const ports = (portNumbers: readonly number[]): readonly object[] =>
+    [...new Set(portNumbers)].map((port) => ({ protocol: 'TCP', port }));
   const listeners = frontends.flatMap(({ port, clientsPort }) =>
     clients === undefined ? [port] : [port, clientsPort],
   );

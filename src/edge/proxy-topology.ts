@@ -83,43 +83,51 @@ const DEFAULT_EDGE_CONFIG: EdgeProxyConfig = {
  * @throws QuorateError `usage` if a peer's address is not HTTPS, `servers` does not list exactly the peers, or ports
  * conflict.
  */
-export function resolveEdgeProxyTopology(config: Config, cluster: string, described: ClusterConfig): EdgeProxyTopology {
-  const given = config.edge[cluster] ?? DEFAULT_EDGE_CONFIG;
-  const { limits, networks, listen = '' } = given;
-  const frontends = describeFrontends(described, given);
-  const leaderPort = given['leader-port'] ?? FIRST_PORT;
-  const isFree = frontends.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
-  if (!isFree && given['leader-port'] !== undefined) {
+export function resolveEdgeProxyTopology(
+  config: Config,
+  cluster: string,
+  clusterConfig: ClusterConfig,
+): EdgeProxyTopology {
+  const edgeConfig = config.edge[cluster] ?? DEFAULT_EDGE_CONFIG;
+  const { limits, networks, listen = '' } = edgeConfig;
+  const frontends = describeFrontends(clusterConfig, edgeConfig);
+  const leaderPort = edgeConfig['leader-port'] ?? FIRST_PORT;
+  const isLeaderPortFree = frontends.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
+  if (!isLeaderPortFree && edgeConfig['leader-port'] !== undefined) {
     throw new QuorateError('usage', `leader-port of ${cluster} conflicts with the port of a peer's HAProxy frontend`);
   }
   const { logins, credentials } = limits;
-  const nodes = Object.entries(config.wallets).flatMap(([wallet, { nodes: all }]) =>
-    Object.values(all).flatMap((node) => (node.cluster === cluster ? [{ ...node, wallet }] : [])),
+  const nodes = Object.entries(config.wallets).flatMap(([wallet, { nodes: walletNodes }]) =>
+    Object.values(walletNodes).flatMap((node) => (node.cluster === cluster ? [{ ...node, wallet }] : [])),
   );
   return {
     cluster,
-    proxies: given.proxies,
+    proxies: edgeConfig.proxies,
     listen,
-    leaderPort: isFree ? leaderPort : undefined,
-    isAddressed: given.servers !== undefined,
+    leaderPort: isLeaderPortFree ? leaderPort : undefined,
+    isAddressed: edgeConfig.servers !== undefined,
     frontends,
     networks: (networks ?? []).toSorted((a, b) => parsePrefixLength(a.network) - parsePrefixLength(b.network)),
     otherNodes: networks === undefined ? DEFAULT_NODES_PER_ADDRESS : 1,
-    refuses: given.refuse !== undefined,
+    refuses: edgeConfig.refuse !== undefined,
     connections: limits.connections,
     classes: [
-      { name: 'logins', perNode: logins['per-node'], paths: logins.paths ?? loginPaths(config, cluster, described) },
+      {
+        name: 'logins',
+        perNode: logins['per-node'],
+        paths: logins.paths ?? loginPaths(config, cluster, clusterConfig),
+      },
       { name: 'credentials', perNode: credentials['per-node'], paths: credentials.paths ?? [] },
     ],
-    namespaces: [...new Set([described, ...nodes].flatMap(({ namespace }) => namespace ?? []).map(trimSlashes))],
+    namespaces: [...new Set([clusterConfig, ...nodes].flatMap(({ namespace }) => namespace ?? []).map(trimSlashes))],
     walletPaths: nodes.flatMap(({ wallet, mount }) => [
       `${mount}/data/${wallet}/*`,
       `${mount}/metadata/${wallet}/parts/*`,
     ]),
-    certificate: given['tls-certificate'] ?? `${DEFAULT_TLS_PATH_PREFIX}.crt`,
-    key: given['tls-key'] ?? `${DEFAULT_TLS_PATH_PREFIX}.key`,
-    clients: given.clients,
-    pods: given.pods,
+    certificate: edgeConfig['tls-certificate'] ?? `${DEFAULT_TLS_PATH_PREFIX}.crt`,
+    key: edgeConfig['tls-key'] ?? `${DEFAULT_TLS_PATH_PREFIX}.key`,
+    clients: edgeConfig.clients,
+    pods: edgeConfig.pods,
   };
 }
 
@@ -135,9 +143,9 @@ function describeFrontends(
   { peers }: ClusterConfig,
   { servers, listen = '', clients }: EdgeProxyConfig,
 ): readonly PeerHaproxyFrontend[] {
-  const addresses = peers.map(({ name, address, 'server-name': given }) => {
+  const addresses = peers.map(({ name, address, 'server-name': configuredName }) => {
     const { kind, host, port } = parseServerAddress(address);
-    const serverName = given ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
+    const serverName = configuredName ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
     if (kind === 'https') return { peer: name, host, port, serverName };
     throw new QuorateError('usage', `the address of ${name} is not https: its requests would travel in plaintext`);
   });
@@ -148,17 +156,20 @@ function describeFrontends(
     });
   }
   const names = peers.map(({ name }) => name);
-  const strange = Object.keys(servers).find((name) => !names.includes(name));
-  if (strange !== undefined)
-    throw new QuorateError('usage', `the servers section under edge in quorate.yaml lists the unknown peer ${strange}`);
+  const unknownPeer = Object.keys(servers).find((name) => !names.includes(name));
+  if (unknownPeer !== undefined)
+    throw new QuorateError(
+      'usage',
+      `the servers section under edge in quorate.yaml lists the unknown peer ${unknownPeer}`,
+    );
   // Frontends that share a port bind to different addresses.
-  const isByPort = new Set(addresses.map(({ port }) => port)).size === addresses.length;
+  const hasDistinctPorts = new Set(addresses.map(({ port }) => port)).size === addresses.length;
   const frontends = addresses.map(({ peer, host, port, serverName }) => {
     const server = servers[peer];
     if (server === undefined) {
       throw new QuorateError('usage', `the servers section under edge in quorate.yaml has no address for peer ${peer}`);
     }
-    const bind = formatHostPort(isByPort ? listen : host, port);
+    const bind = formatHostPort(hasDistinctPorts ? listen : host, port);
     const { address, 'port': listener, 'own-port': ownPort, 'clients-port': clientsPort } = server;
     return { peer, bind, host: address, port: listener, ownPort, clientsPort, serverName };
   });
@@ -171,14 +182,14 @@ function describeFrontends(
  * port is another listener's next port starts and unseals, but never reaches the other peers.
  */
 function checkPorts(frontends: readonly PeerHaproxyFrontend[], hasClients: boolean): void {
-  const taken = frontends.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
-    const by = (name: string, ...ports: readonly number[]) =>
+  const usedPorts = frontends.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
+    const describePorts = (name: string, ...ports: readonly number[]) =>
       ports.map((one) => ({ user: `${name} of ${peer}`, host, port: one }));
-    const clients = hasClients ? by('clients-port', clientsPort, clientsPort + 1) : [];
-    return [...by('own-port', ownPort), ...by('port', port, port + 1), ...clients];
+    const clients = hasClients ? describePorts('clients-port', clientsPort, clientsPort + 1) : [];
+    return [...describePorts('own-port', ownPort), ...describePorts('port', port, port + 1), ...clients];
   });
-  for (const [index, { user, host, port }] of taken.entries()) {
-    const other = taken.slice(0, index).find((one) => one.host === host && one.port === port);
+  for (const [index, { user, host, port }] of usedPorts.entries()) {
+    const other = usedPorts.slice(0, index).find((one) => one.host === host && one.port === port);
     if (other === undefined) continue;
     throw new QuorateError('usage', `edge: ${user} and ${other.user} both use port ${port} of ${host}`, {
       hint: '`port` and `clients-port` also use the next port, for cluster traffic: leave a gap after each.',
@@ -203,8 +214,8 @@ const parsePrefixLength = (network: string): number => Number(network.split('/')
 /** Returns the auth mounts that `quorate.yaml` configures on this cluster, for people and for MPC nodes. */
 function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: ClusterConfig): readonly string[] {
   const paths = new Set<string>();
-  const add = (mount: string, inside: string | undefined): void => {
-    paths.add(`${inside === undefined ? '' : `${trimSlashes(inside)}/`}auth/${mount}`);
+  const add = (mount: string, mountNamespace: string | undefined): void => {
+    paths.add(`${mountNamespace === undefined ? '' : `${trimSlashes(mountNamespace)}/`}auth/${mount}`);
   };
   if ('mount' in auth) add(auth.mount, namespace);
   for (const [wallet, { nodes }] of Object.entries(wallets)) {

@@ -45,10 +45,10 @@ function parseEnvFile(content: string, path: string, warn: Warn): ReadonlyMap<st
       report(warning);
       if (name !== undefined) {
         const parsed = parseValue(text, start + line.indexOf('=') + 1);
-        const earlier = definedOnLine.get(name);
+        const previousLine = definedOnLine.get(name);
         report(parsed.warning);
-        if (earlier !== undefined)
-          report(`overrides the variable set on line ${earlier}. Remove one of the two lines.`);
+        if (previousLine !== undefined)
+          report(`overrides the variable set on line ${previousLine}. Remove one of the two lines.`);
         variables.set(name, parsed.value);
         definedOnLine.set(name, lineNumber);
         end = parsed.end;

@@ -40,18 +40,22 @@ export interface ConfiguredHsmSeal {
  * result has no HSM tokens.
  * @throws QuorateError `document-invalid` with every error.
  */
-export function readHsmSealSettings(found: ConfiguredHsmSeal, server: ServerVariant, known: Environment): SealSettings {
-  const source = findSettingsSource(found, server, known);
+export function readHsmSealSettings(
+  hsmSeal: ConfiguredHsmSeal,
+  server: ServerVariant,
+  serverEnv: Environment,
+): SealSettings {
+  const source = findSettingsSource(hsmSeal, server, serverEnv);
   return source === undefined ? { tokens: [], threshold: 0, encryptMin: 0, timeout: 0 } : parseSealSettings(...source);
 }
 
 function findSettingsSource(
   { seal, plugin }: ConfiguredHsmSeal,
   server: ServerVariant,
-  known: Environment,
+  serverEnv: Environment,
 ): Parameters<typeof parseSealSettings> | undefined {
-  if (seal.type === QUORATE_KMS_SEAL_TYPE) return [seal.settings, buildPluginEnvironment(plugin, known)];
-  return seal.type === 'pkcs11' ? [toQuorateKmsSettings(seal, server), known, true] : undefined;
+  if (seal.type === QUORATE_KMS_SEAL_TYPE) return [seal.settings, buildPluginEnvironment(plugin, serverEnv)];
+  return seal.type === 'pkcs11' ? [toQuorateKmsSettings(seal, server), serverEnv, true] : undefined;
 }
 
 type SettingFinding = Finding & Pick<SealSettingProblem, 'missingSetting'>;
@@ -63,19 +67,19 @@ const BUILT_IN_SEAL_TYPES = new Set([
 /**
  * Checks a server configuration offline, without the HSM, plugin or server. Reports errors that would stop the next
  * start, and risky settings. Never reveals a PIN.
- * @param known the known part of the server's environment.
+ * @param serverEnv the known part of the server's environment.
  * @param isEnvironmentKnown if false, a missing setting that the environment could supply is only a warning.
  * @returns the findings and the HSM seals: those in use, and any being migrated from, which the server also needs.
  */
 export function checkSealConfig(
   file: ServerConfig,
   server: ServerVariant,
-  known: Environment,
+  serverEnv: Environment,
   { isEnvironmentKnown = true }: { readonly isEnvironmentKnown?: boolean } = {},
 ): { readonly findings: readonly Finding[]; readonly found: readonly ConfiguredHsmSeal[] } {
-  const config = applySealEnvironment(file, server, known);
+  const config = applySealEnvironment(file, server, serverEnv);
   const active = config.seals.filter(({ disabled }) => !disabled);
-  const left = config.seals.filter(({ disabled }) => disabled);
+  const disabledSeals = config.seals.filter(({ disabled }) => disabled);
   const findings: Finding[] = [];
   if (config.seals.length === 0) {
     findings.push(
@@ -87,7 +91,7 @@ export function checkSealConfig(
     );
   }
   findings.push(...checkMultiseal(config, active, server));
-  for (const { type, place } of left) {
+  for (const { type, place } of disabledSeals) {
     findings.push(
       warningFinding(
         'seal',
@@ -97,22 +101,25 @@ export function checkSealConfig(
     );
   }
   const found: ConfiguredHsmSeal[] = [];
-  for (const seal of [...(server === 'vault' ? active : active.slice(0, 1)), ...left]) {
+  for (const seal of [...(server === 'vault' ? active : active.slice(0, 1)), ...disabledSeals]) {
     const plugin = config.plugins.findLast(({ name }) => name === seal.type);
     if (plugin === undefined && BUILT_IN_SEAL_TYPES.has(seal.type)) {
       findings.push(okFinding('seal', `seal "${seal.type}" does not use an HSM through PKCS#11`));
       continue;
     }
-    const isKnown = plugin !== undefined && found.some((other) => other.plugin === plugin);
-    const own = [
+    const isPluginChecked = plugin !== undefined && found.some((other) => other.plugin === plugin);
+    const sealFindings = [
       ...checkStanzaSyntax(seal, server),
       ...(seal.type === QUORATE_KMS_SEAL_TYPE ? checkUnusedKeyLabel(seal) : []),
-      ...(isKnown ? [] : checkPluginStanza(config, seal, plugin, server)),
-      ...checkSealSettings({ seal, plugin }, server, known).map((one) =>
+      ...(isPluginChecked ? [] : checkPluginStanza(config, seal, plugin, server)),
+      ...checkSealSettings({ seal, plugin }, server, serverEnv).map((one) =>
         isEnvironmentKnown ? one : downgradeMissingSetting(one, seal, server),
       ),
     ];
-    findings.push(...own, ...(hasErrorFinding(own) ? [] : [okFinding('seal', `seal "${seal.type}" (${seal.place})`)]));
+    findings.push(
+      ...sealFindings,
+      ...(hasErrorFinding(sealFindings) ? [] : [okFinding('seal', `seal "${seal.type}" (${seal.place})`)]),
+    );
     found.push({ seal, plugin });
   }
   return { findings, found };
@@ -122,7 +129,7 @@ function checkStanzaSyntax(
   { type, nested, twice, settings, place }: ParsedSealStanza,
   server: ServerVariant,
 ): Finding[] {
-  const instead =
+  const fix =
     type === 'pkcs11'
       ? `Remove it: the server reads ${getHsmVariablePrefix(server)}PIN from its environment, which systemd can read from a file of mode 0600 (EnvironmentFile=).`
       : 'Use pin_file, preferably with a systemd credential.';
@@ -137,7 +144,7 @@ function checkStanzaSyntax(
         warningFinding(
           PIN_CHECK,
           `${key} is stored in the configuration in plaintext (${place})`,
-          `The PIN is exposed to every user who can read the file. ${instead}`,
+          `The PIN is exposed to every user who can read the file. ${fix}`,
         ),
       ),
   ];
@@ -170,11 +177,11 @@ function checkPluginStanza(
   const others = plugins.filter((one) => one !== plugin && one.name === plugin.name);
   if (others.length > 0) {
     // "cannot register several versions of plugin" (OpenBao 2.7.2)
-    const places = [...others, plugin].map((one) => one.place).join(', ');
+    const locations = [...others, plugin].map((one) => one.place).join(', ');
     findings.push(
       errorFinding(
         'plugin',
-        `there is more than one plugin "kms" "${plugin.name}" stanza (${places})`,
+        `there is more than one plugin "kms" "${plugin.name}" stanza (${locations})`,
         'Keep only one of these stanzas.',
       ),
     );
@@ -213,13 +220,17 @@ function checkPluginStanza(
   return findings;
 }
 
-function checkSealSettings(found: ConfiguredHsmSeal, server: ServerVariant, known: Environment): SettingFinding[] {
-  const { type, place } = found.seal;
+function checkSealSettings(
+  hsmSeal: ConfiguredHsmSeal,
+  server: ServerVariant,
+  serverEnv: Environment,
+): SettingFinding[] {
+  const { type, place } = hsmSeal.seal;
   if (type === 'pkcs11') {
-    const findings = checkPkcs11Settings(found.seal, server);
+    const findings = checkPkcs11Settings(hsmSeal.seal, server);
     if (findings.length > 0) return findings;
   }
-  const source = findSettingsSource(found, server, known);
+  const source = findSettingsSource(hsmSeal, server, serverEnv);
   const problems = source === undefined ? [] : validateSealSettings(...source).problems;
   return problems.map(({ message, ...rest }) => ({ ...errorFinding('seal', `${message} (${place})`), ...rest }));
 }
@@ -230,18 +241,18 @@ function checkPkcs11Settings(seal: ParsedSealStanza, server: ServerVariant): Set
     ...errorFinding('seal', `${missingSetting} is missing${detail} (${place})`),
     missingSetting,
   });
-  const known = server === 'vault' ? [...PKCS11_SEAL_SETTINGS, ...MULTISEAL_SETTINGS] : PKCS11_SEAL_SETTINGS;
-  const unknown = [...settings.keys()].filter((key) => !known.includes(key));
+  const knownKeys = server === 'vault' ? [...PKCS11_SEAL_SETTINGS, ...MULTISEAL_SETTINGS] : PKCS11_SEAL_SETTINGS;
+  const unknown = [...settings.keys()].filter((key) => !knownKeys.includes(key));
   const { hmacKey, untried } = readBuiltInSealFeatures(seal, server);
   const hasKey = settings.has('key_label') || (server !== 'vault' && settings.has('key_id'));
   const missing = [...(settings.has('lib') ? [] : ['lib']), ...(hasKey ? [] : ['key_label'])];
-  const named = ['slot', 'token_label', 'serial'].some((key) => settings.has(key));
+  const selectsToken = ['slot', 'token_label', 'serial'].some((key) => settings.has(key));
   return [
     ...unknown.map((key) =>
       errorFinding('seal', `a pkcs11 seal has no setting ${JSON.stringify(key.slice(0, 40))} (${place})`),
     ),
     ...missing.map((key) => reportMissing(key)),
-    ...(named ? [] : [reportMissing('token_label', '; set it or slot')]),
+    ...(selectsToken ? [] : [reportMissing('token_label', '; set it or slot')]),
     ...(hmacKey === undefined || Object.keys(hmacKey).length > 0
       ? []
       : [reportMissing('hmac_key_label', `: the mechanism ${untried ?? ''} also needs an HMAC key`)]),
@@ -275,8 +286,8 @@ function checkMultiseal(
   server: ServerVariant,
 ): Finding[] {
   if (active.length < 2) return [];
-  const places = active.map(({ place }) => place).join(', ');
-  const count = `${active.length} seals are active (${places})`;
+  const locations = active.map(({ place }) => place).join(', ');
+  const count = `${active.length} seals are active (${locations})`;
   if (server !== 'vault') {
     return [errorFinding('seal', count, 'Keep only one seal. During a migration, set disabled = true in the old one.')];
   }
@@ -290,7 +301,7 @@ function checkMultiseal(
     ];
   }
   const names = active.map(({ type, settings }) => settings.get('name') ?? type);
-  const twice = new Set(names.filter((name, index) => names.indexOf(name) !== index));
+  const duplicateNames = new Set(names.filter((name, index) => names.indexOf(name) !== index));
   return [
     ...(active.length > MAX_ACTIVE_SEALS
       ? [errorFinding('seal', `${count}: Vault supports at most ${MAX_ACTIVE_SEALS}`)]
@@ -304,8 +315,12 @@ function checkMultiseal(
           'Set a priority for each seal; 1 is tried first.',
         ),
       ),
-    ...[...twice].map((name) =>
-      errorFinding('seal', `two seals are named ${JSON.stringify(name)} (${places})`, 'Give each seal a unique name.'),
+    ...[...duplicateNames].map((name) =>
+      errorFinding(
+        'seal',
+        `two seals are named ${JSON.stringify(name)} (${locations})`,
+        'Give each seal a unique name.',
+      ),
     ),
   ];
 }
@@ -313,15 +328,15 @@ function checkMultiseal(
 /**
  * Lists the settings of a `quorate-kms` seal that override or narrow `key_label`: per-token settings, key IDs and
  * environment variables. While any is set, changing `key_label` has no effect or matches no key.
- * @param given the known settings from the plugin's environment.
+ * @param envSettings the known settings from the plugin's environment.
  */
 export function listSettingsOverridingKeyLabel(
   { settings }: ParsedSealStanza,
-  given: readonly SealSettingFromEnvVariable[],
+  envSettings: readonly SealSettingFromEnvVariable[],
 ): readonly string[] {
   return [
     ...[...settings.keys()].filter((key) => key !== 'key_label' && /^(?:token\d+_)?key_(?:label|id)$/.test(key)),
-    ...given
+    ...envSettings
       .filter(({ key }) => /^key_(?:label|id)$/.test(key))
       .map(({ variable }) => `${variable} (in the server's environment)`),
   ];
@@ -330,9 +345,9 @@ export function listSettingsOverridingKeyLabel(
 /** Warns about variables that override a `quorate-kms` stanza. They are usually left over from another seal. */
 export function checkEnvironmentOverrides(
   { settings, place }: ParsedSealStanza,
-  given: readonly SealSettingFromEnvVariable[],
+  envSettings: readonly SealSettingFromEnvVariable[],
 ): readonly Finding[] {
-  return given
+  return envSettings
     .filter(({ key, value }) => (settings.get(key) ?? value) !== value)
     .map(({ variable, key }) =>
       warningFinding(

@@ -20,7 +20,7 @@ import {
   findConfiguredHsmToken,
   readConfiguredHsmPin,
   type HsmConnectionContext,
-} from './open-seal-hsm-token.ts';
+} from './hsm-connection.ts';
 import type { BuiltInSealFeatures } from './server-config.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -36,57 +36,57 @@ const ROUNDS = 3;
 /**
  * Checks one HSM token of a seal as the server will use it: library, token, PIN, key and a few round trips. The PIN is
  * tried once, and never on the last attempt. The server must not be started after a rejected PIN.
- * @param own the features of the seal, if it is built into the server.
+ * @param builtIn the features of the seal, if it is built into the server.
  * @returns the findings, in the order of the checks.
  */
 export async function checkHsmTokenForSeal(
   settings: HsmTokenSettings,
-  tools: HsmTokenCheckOptions,
-  own?: BuiltInSealFeatures,
+  options: HsmTokenCheckOptions,
+  builtIn?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
-  const about = createNamedCheckId('token', settings.name);
+  const checkId = createNamedCheckId('token', settings.name);
   const findings: Finding[] = [];
   try {
-    findings.push(...(await checkFileReadable('library', settings.lib, tools)));
-    const library = await tools.open(settings.lib);
+    findings.push(...(await checkFileReadable('library', settings.lib, options)));
+    const library = await options.open(settings.lib);
     try {
       const { manufacturer, version } = await library.info();
       findings.push(okFinding('library', `${settings.lib} (${manufacturer} ${version})`));
       const { label, serial } = settings;
       const token = await findConfiguredHsmToken(library, settings);
-      findings.push(okFinding(about, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
+      findings.push(okFinding(checkId, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
       if (serial === undefined && label === undefined) {
         findings.push(
           warningFinding(
-            about,
+            checkId,
             'the HSM token is identified by its slot number, which can change',
             'Use token_label instead, ideally with serial.',
           ),
         );
       }
-      findings.push(...(await checkPinSource(settings.pin, tools, own)));
-      const near = checkPinLockout(token, { lastTry: false });
-      if (near !== undefined) findings.push(warningFinding(about, near));
-      findings.push(...(await checkSealKey(library, token, settings, tools, own)));
+      findings.push(...(await checkPinSource(settings.pin, options, builtIn)));
+      const lockoutWarning = checkPinLockout(token, { lastTry: false });
+      if (lockoutWarning !== undefined) findings.push(warningFinding(checkId, lockoutWarning));
+      findings.push(...(await checkSealKey(library, token, settings, options, builtIn)));
     } finally {
       library.close();
     }
   } catch (error) {
     rethrowUnexpected(error);
-    const { user } = tools;
-    const as = user === undefined ? '' : `for ${user.name}: `;
+    const { user } = options;
+    const userPrefix = user === undefined ? '' : `for ${user.name}: `;
     // Without access to the HSM tokens' files or devices, a library lists no tokens or fails to start.
-    const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
-    const rights = isHidden
+    const mayLackAccess = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
+    const accessHint = mayLackAccess
       ? ` If the check passes as your own user, check that ${user.name} can access the HSM token's files and devices.`
       : '';
-    const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
-    const toCome = isToCome ? ' A new server creates the key when it is initialised (generate_key).' : '';
+    const isCreatedAtInit = builtIn?.generates === true && error.code === 'hsm-key-missing';
+    const creationHint = isCreatedAtInit ? ' A new server creates the key when it is initialised (generate_key).' : '';
     findings.push({
       ...errorFinding(
-        about,
-        `${as}${error.message} [${error.code}]`,
-        `${error.hint ?? ''}${rights}${toCome}` || undefined,
+        checkId,
+        `${userPrefix}${error.message} [${error.code}]`,
+        `${error.hint ?? ''}${accessHint}${creationHint}` || undefined,
       ),
       error: error.code,
     });
@@ -95,7 +95,7 @@ export async function checkHsmTokenForSeal(
 }
 
 async function checkFileReadable(
-  about: DiagnosticCheckId,
+  checkId: DiagnosticCheckId,
   path: string,
   { user }: HsmTokenCheckOptions,
 ): Promise<Finding[]> {
@@ -103,7 +103,7 @@ async function checkFileReadable(
   if (file === undefined || user === undefined || hasFilePermission('read', file, user)) return [];
   return [
     errorFinding(
-      about,
+      checkId,
       `${user.name} cannot read ${path}`,
       `Give the user read access, or add the user to the file's group.`,
     ),
@@ -113,17 +113,18 @@ async function checkFileReadable(
 async function checkPinSource(
   source: PinSource,
   { user, env }: HsmTokenCheckOptions,
-  own: BuiltInSealFeatures | undefined,
+  builtIn: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   if (source.kind !== 'file') {
-    const where =
+    const sourceName =
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
     // A built-in seal cannot read a PIN file. The configuration check has already warned about a PIN in the stanza.
-    if (own !== undefined) return source.kind === 'environment' ? [okFinding(PIN_CHECK, `read from ${where}`)] : [];
+    if (builtIn !== undefined)
+      return source.kind === 'environment' ? [okFinding(PIN_CHECK, `read from ${sourceName}`)] : [];
     return [
       warningFinding(
         PIN_CHECK,
-        `read from ${where}`,
+        `read from ${sourceName}`,
         'Use pin_file, preferably with a systemd credential: a file is safer.',
       ),
     ];
@@ -155,22 +156,25 @@ async function checkSealKey(
   library: OutOfProcessPkcs11Library,
   token: HsmToken,
   settings: HsmTokenSettings,
-  tools: HsmTokenCheckOptions,
-  own: BuiltInSealFeatures | undefined,
+  options: HsmTokenCheckOptions,
+  builtIn: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   const { oaepHash, mechanism, allowExtractable, encryptOnToken } = settings;
-  const pin = readConfiguredHsmPin(settings, tools);
+  const pin = readConfiguredHsmPin(settings, options);
   try {
     return await library.withSession(token, {}, async (session) => {
       const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
-      const about = createNamedCheckId('key', key.label);
+      const checkId = createNamedCheckId('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
-        .map(({ text }) => warningFinding(about, text));
+        .map(({ text }) => warningFinding(checkId, text));
       if (key.mechanisms.length === 0 && allowExtractable) return findings;
-      if (own?.untried !== undefined) return [...findings, ...(await checkUntestableKey(session, key, own))];
+      if (builtIn?.untried !== undefined) return [...findings, ...(await checkUntestableKey(session, key, builtIn))];
       if (mechanism !== undefined && key.mechanisms.length > 0 && !key.mechanisms.includes(mechanism)) {
-        return [...findings, errorFinding(about, `the HSM key is an ${key.type} key, but the seal needs ${mechanism}`)];
+        return [
+          ...findings,
+          errorFinding(checkId, `the HSM key is an ${key.type} key, but the seal needs ${mechanism}`),
+        ];
       }
       const { encrypt, decrypt } = await testSealKey(library, session, key, {
         rounds: ROUNDS,
@@ -181,7 +185,7 @@ async function checkSealKey(
       return [
         ...findings,
         okFinding(
-          about,
+          checkId,
           `${key.type}, id ${key.id}: encrypts and decrypts, and refuses tampered ciphertexts; ${times}`,
         ),
       ];
@@ -197,10 +201,12 @@ async function checkUntestableKey(
   key: EvaluatedHsmKey,
   { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
-  const about = createNamedCheckId('key', key.label);
-  const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
-  const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
-  const findings = unfit.length > 0 ? unfit : [there];
+  const checkId = createNamedCheckId('key', key.label);
+  const errors = key.faults
+    .filter(({ severity }) => severity === 'unfit')
+    .map(({ text }) => errorFinding(checkId, text));
+  const keyFound = okFinding(checkId, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
+  const findings = errors.length > 0 ? errors : [keyFound];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findHsmKey(session, hmacKey);
   return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];

@@ -35,55 +35,58 @@ export async function checkPluginFile(
 ): Promise<readonly Finding[]> {
   if (plugin?.command === undefined || folder === undefined) return [];
   const path = join(folder, plugin.command);
-  const [around, file] = [await readFilePermissions(folder), await readFilePermissions(path)];
-  if (around === undefined)
+  const [folderPermissions, file] = [await readFilePermissions(folder), await readFilePermissions(path)];
+  if (folderPermissions === undefined)
     return [
       errorFinding('plugin', `the folder ${folder} does not exist`, 'Create the folder, owned by root, with mode 755.'),
     ];
   if (file === undefined) {
-    const isForeign = !plugin.command.startsWith(PLUGIN_FILE_NAME);
-    const install = isForeign
+    const isThirdParty = !plugin.command.startsWith(PLUGIN_FILE_NAME);
+    const install = isThirdParty
       ? "This is not quorate's plugin. Follow its own installation instructions."
       : `quorate hsm plugin install --dir ${folder}`;
     return [errorFinding('plugin', `${path} does not exist`, install)];
   }
   const findings: Finding[] = [];
-  const real = await realpath(path);
-  if (dirname(real) !== (await realpath(folder))) {
+  const realPath = await realpath(path);
+  if (dirname(realPath) !== (await realpath(folder))) {
     // "cannot execute files outside of configured plugin directory" (OpenBao 2.7.2)
     findings.push(
       errorFinding(
         'plugin',
-        `${path} is a link to ${real}: the server does not run files outside plugin_directory`,
+        `${path} is a link to ${realPath}: the server does not run files outside plugin_directory`,
         'Replace the link with the file itself.',
       ),
     );
   }
-  for (const [name, one] of [
-    [folder, around],
+  for (const [name, permissions] of [
+    [folder, folderPermissions],
     [path, file],
   ] as const) {
-    if ((one.mode & GROUP_OR_WORLD_WRITE_BITS) !== 0) {
+    if ((permissions.mode & GROUP_OR_WORLD_WRITE_BITS) !== 0) {
       findings.push(errorFinding('plugin', `${name} is writable by users other than its owner`, `chmod go-w ${name}`));
     }
-    if (user !== undefined && one.uid === user.uid && user.uid !== 0) {
+    if (user !== undefined && permissions.uid === user.uid && user.uid !== 0) {
       findings.push(warningFinding('plugin', `${user.name} owns ${name}, and could modify it`, `chown root ${name}`));
     }
-    if (user !== undefined && !(hasFilePermission('execute', one, user) && hasFilePermission('read', one, user))) {
+    if (
+      user !== undefined &&
+      !(hasFilePermission('execute', permissions, user) && hasFilePermission('read', permissions, user))
+    ) {
       findings.push(errorFinding('plugin', `${user.name} cannot read and execute ${name}`, `chmod 755 ${name}`));
     }
   }
   if ((file.mode & 0o111) === 0)
     findings.push(errorFinding('plugin', `${path} is not executable`, `chmod 755 ${path}`));
-  const is = createHash('sha256')
+  const digest = createHash('sha256')
     .update(await readFile(path))
     .digest('hex');
-  if (is !== plugin.sha256?.toLowerCase()) {
+  if (digest !== plugin.sha256?.toLowerCase()) {
     findings.push(
       errorFinding(
         'plugin',
         `the SHA-256 of ${path} does not match sha256sum`,
-        `If this is the correct plugin binary, set sha256sum = "${is}"`,
+        `If this is the correct plugin binary, set sha256sum = "${digest}"`,
       ),
     );
   }
@@ -111,28 +114,28 @@ export async function testKmsPlugin(
   { encrypts, stored }: PluginTestOptions,
 ): Promise<readonly Finding[]> {
   if (plugin?.command === undefined || (!encrypts && stored === undefined)) return [];
-  let process: KmsPluginClient | undefined;
+  let client: KmsPluginClient | undefined;
   try {
-    process = await KmsPluginClient.launch({
+    client = await KmsPluginClient.launch({
       command: join(folder, plugin.command),
       args: plugin.args,
       env,
       ...omitUndefined({ sha256: plugin.sha256, user }),
       timeout: PLUGIN_TIMEOUT_MS,
     });
-    await process.setConfig(Object.fromEntries(seal.settings));
-    const type = await process.type();
-    const tried = encrypts ? await testRoundTrip(process, type) : undefined;
-    if (tried?.severity === 'error') return [tried];
-    const opened = await testStoredKeys(process, type, stored);
-    const said = collectLogWarnings(process);
-    const ended = await process.stop();
-    process = undefined;
+    await client.setConfig(Object.fromEntries(seal.settings));
+    const type = await client.type();
+    const roundTrip = encrypts ? await testRoundTrip(client, type) : undefined;
+    if (roundTrip?.severity === 'error') return [roundTrip];
+    const storedKeyFindings = await testStoredKeys(client, type, stored);
+    const logWarnings = collectLogWarnings(client);
+    const exitedCleanly = await client.stop();
+    client = undefined;
     return [
-      ...(tried === undefined ? [] : [tried]),
-      ...opened,
-      ...said,
-      ...(ended
+      ...(roundTrip === undefined ? [] : [roundTrip]),
+      ...storedKeyFindings,
+      ...logWarnings,
+      ...(exitedCleanly
         ? []
         : [warningFinding(ROUND_TRIP_CHECK, 'the plugin did not terminate when asked to, and was killed')]),
     ];
@@ -140,21 +143,21 @@ export async function testKmsPlugin(
     rethrowUnlessQuorateError(error);
     return [
       errorFinding(ROUND_TRIP_CHECK, error.message, error.hint),
-      ...(process === undefined ? [] : collectLogWarnings(process)),
+      ...(client === undefined ? [] : collectLogWarnings(client)),
     ];
   } finally {
     // Stop it gracefully: a killed plugin leaves its folder behind.
-    await process?.stop();
+    await client?.stop();
   }
 }
 
 async function testRoundTrip(plugin: KmsPluginClient, type: string): Promise<Finding> {
   const plaintext = new Uint8Array(randomBytes(32));
   const start = performance.now();
-  const back = await plugin.decrypt(await plugin.encrypt(plaintext));
-  const took = (performance.now() - start).toFixed(0);
-  return Buffer.compare(back, plaintext) === 0
-    ? okFinding(ROUND_TRIP_CHECK, `the plugin (type ${type}) encrypted and decrypted in ${took} ms`)
+  const decrypted = await plugin.decrypt(await plugin.encrypt(plaintext));
+  const elapsedMs = (performance.now() - start).toFixed(0);
+  return Buffer.compare(decrypted, plaintext) === 0
+    ? okFinding(ROUND_TRIP_CHECK, `the plugin (type ${type}) encrypted and decrypted in ${elapsedMs} ms`)
     : errorFinding(ROUND_TRIP_CHECK, 'the plugin could not decrypt its own ciphertext');
 }
 
@@ -169,11 +172,11 @@ async function testStoredKeys(
 ): Promise<readonly Finding[]> {
   if (stored === undefined) return [];
   if (stored.type !== type) {
-    const under = stored.type === 'shamir' ? 'a Shamir seal' : `a seal of type ${stored.type}`;
+    const sealName = stored.type === 'shamir' ? 'a Shamir seal' : `a seal of type ${stored.type}`;
     return [
       warningFinding(
         SEAL_MIGRATION_FINDING_CODE,
-        `the server's storage is still encrypted by ${under}: after a restart with this configuration, the server stays sealed until the seal is migrated`,
+        `the server's storage is still encrypted by ${sealName}: after a restart with this configuration, the server stays sealed until the seal is migrated`,
         'quorate ceremony new migrate-seal',
       ),
     ];
@@ -216,18 +219,18 @@ export function checkRunningPlugins(program: string): readonly Finding[] {
 }
 
 function describePluginState(pid: number, { missing, away }: SealHealth): Finding[] {
-  const who = `the running plugin (process ${pid})`;
-  if (missing.length + away.length === 0) return [okFinding('running', `${who} can use all HSM tokens`)];
+  const subject = `the running plugin (process ${pid})`;
+  if (missing.length + away.length === 0) return [okFinding('running', `${subject} can use all HSM tokens`)];
   return [
     ...(missing.length === 0
       ? []
       : [
           warningFinding(
             'running',
-            `${who} is degraded: the server's stored keys were encrypted without ${missing.join(', ')}`,
+            `${subject} is degraded: the server's stored keys were encrypted without ${missing.join(', ')}`,
             'Once all HSM tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
           ),
         ]),
-    ...(away.length === 0 ? [] : [warningFinding('running', `${who} gets no response from ${away.join(', ')}`)]),
+    ...(away.length === 0 ? [] : [warningFinding('running', `${subject} gets no response from ${away.join(', ')}`)]),
   ];
 }

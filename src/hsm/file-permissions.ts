@@ -22,13 +22,13 @@ const BITS = { read: 4, write: 2, execute: 1 } as const;
 
 /** Reports whether the file's mode grants the user this permission. */
 export function hasFilePermission(
-  what: keyof typeof BITS,
+  permission: keyof typeof BITS,
   { mode, uid, gid }: FilePermissions,
   user: VaultServerUnixUser,
 ): boolean {
   if (user.uid === 0) return true;
   const shift = uid === user.uid ? 6 : user.gids.includes(gid) ? 3 : 0;
-  return ((mode >> shift) & BITS[what]) !== 0;
+  return ((mode >> shift) & BITS[permission]) !== 0;
 }
 
 /** Finds a user in the contents of /etc/passwd and /etc/group. Returns undefined if there is no such user. */
@@ -36,10 +36,10 @@ export function findSystemUser(name: string, passwd: string, group: string): Vau
   const line = passwd.split('\n').find((one) => one.startsWith(`${name}:`));
   const [, , uid, gid] = line?.split(':') ?? [];
   if (uid === undefined || gid === undefined) return undefined;
-  const others = group
+  const supplementaryGids = group
     .split('\n')
     .map((one) => one.split(':'))
     .filter(([, , , members]) => members?.split(',').includes(name) === true)
     .map(([, , number]) => Number(number));
-  return { name, uid: Number(uid), gids: [Number(gid), ...others] };
+  return { name, uid: Number(uid), gids: [Number(gid), ...supplementaryGids] };
 }

@@ -47,8 +47,8 @@ export async function testSealKey(
 ): Promise<KeyTestResult> {
   const [mechanism] = key.mechanisms;
   if (mechanism === undefined) {
-    const why = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-    throw new QuorateError('hsm-key-unfit', `key "${key.label}" is not suitable for a seal: ${why.join('; ')}`, {
+    const reasons = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
+    throw new QuorateError('hsm-key-unfit', `key "${key.label}" is not suitable for a seal: ${reasons.join('; ')}`, {
       hint: 'Create a suitable key with quorate hsm keygen.',
     });
   }
@@ -126,22 +126,22 @@ async function runRoundTrips<Text>(
     assertRoundTrip(plaintext, await decrypt(text));
     times.decrypt.push(library.lastDuration());
     if (round < rounds) continue;
-    const changed = Object.entries(tampered(text));
-    for (const [what, one] of changed) await assertTamperingRejected(what, () => decrypt(one));
+    const tamperedTexts = Object.entries(tampered(text));
+    for (const [part, one] of tamperedTexts) await assertTamperingRejected(part, () => decrypt(one));
     // Decrypt the original again, to rule out that the HSM token has simply stopped working.
     (await decrypt(text)).fill(0);
-    refused = changed.map(([what]) => what);
+    refused = tamperedTexts.map(([part]) => part);
   }
   return { rounds, encrypt: summariseLatency(times.encrypt), decrypt: summariseLatency(times.decrypt), refused };
 }
 
-function assertRoundTrip(plaintext: Uint8Array, back: Uint8Array): void {
-  const same = Buffer.compare(plaintext, back) === 0;
-  back.fill(0);
+function assertRoundTrip(plaintext: Uint8Array, decrypted: Uint8Array): void {
+  const same = Buffer.compare(plaintext, decrypted) === 0;
+  decrypted.fill(0);
   if (!same) throw new QuorateError('hsm-failed', 'the HSM token could not decrypt its own ciphertext');
 }
 
-async function assertTamperingRejected(what: string, work: () => Promise<Uint8Array>): Promise<void> {
+async function assertTamperingRejected(part: string, work: () => Promise<Uint8Array>): Promise<void> {
   try {
     (await work()).fill(0);
   } catch (error) {
@@ -149,17 +149,17 @@ async function assertTamperingRejected(what: string, work: () => Promise<Uint8Ar
     throw error;
   }
   throw createUnsafeTokenError(
-    `the HSM token failed to detect tampering: it decrypted a message whose ${what} had been modified`,
+    `the HSM token failed to detect tampering: it decrypted a message whose ${part} had been modified`,
   );
 }
 
-const createUnsafeTokenError = (what: string): QuorateError =>
-  new QuorateError('hsm-failed', what, {
+const createUnsafeTokenError = (message: string): QuorateError =>
+  new QuorateError('hsm-failed', message, {
     hint: 'Do not use this HSM token for a seal, and report the problem to its vendor.',
   });
 
-const flipBit = (bytes: Uint8Array, at: number): Uint8Array =>
-  bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));
+const flipBit = (bytes: Uint8Array, position: number): Uint8Array =>
+  bytes.map((byte, index) => (index === position ? byte ^ 1 : byte));
 
 function summariseLatency(times: readonly number[]): LatencyStats {
   const sorted = times.toSorted((a, b) => a - b);

@@ -55,29 +55,29 @@ export async function generateAndTestSealKey(
   token: HsmToken,
   request: KeyRequest,
 ): Promise<TestedKey> {
-  const wanted = MECHANISM_NAMES[request.type === 'aes' ? 'aes-gcm' : 'rsa-oaep'];
-  const offered = new Set(await library.mechanisms(token));
-  if (!offered.has(wanted)) {
-    const other = request.type === 'aes' && offered.has(MECHANISM_NAMES['rsa-oaep']);
-    throw new QuorateError('hsm-mechanism-missing', `the token does not support ${wanted}, which the key needs`, {
-      hint: other
+  const mechanism = MECHANISM_NAMES[request.type === 'aes' ? 'aes-gcm' : 'rsa-oaep'];
+  const supported = new Set(await library.mechanisms(token));
+  if (!supported.has(mechanism)) {
+    const canUseRsa = request.type === 'aes' && supported.has(MECHANISM_NAMES['rsa-oaep']);
+    throw new QuorateError('hsm-mechanism-missing', `the token does not support ${mechanism}, which the key needs`, {
+      hint: canUseRsa
         ? 'No key was created. The HSM token supports RSA-OAEP: use --type rsa.'
         : 'No key was created. Run quorate hsm tokens --mechanisms to list what the HSM token supports; some support less in FIPS mode.',
     });
   }
   const key = await generateSealKey(session, request);
-  let last: unknown;
+  let lastError: unknown;
   for (const oaepHash of request.type === 'rsa' ? HASHES : HASHES.slice(0, 1)) {
     try {
       await testSealKey(library, session, key, { rounds: 1, oaepHash });
       return { key, oaepHash: request.type === 'rsa' ? oaepHash : undefined };
     } catch (error) {
-      last = error;
+      lastError = error;
       if (!isQuorateError(error) || !UNUSABLE_KEY_ERRORS.has(error.code)) throw error;
     }
   }
-  if (!isQuorateError(last)) throw last;
-  throw await destroyRejectedKey(session, [key.key, key.publicKey], last);
+  if (!isQuorateError(lastError)) throw lastError;
+  throw await destroyRejectedKey(session, [key.key, key.publicKey], lastError);
 }
 
 /**
@@ -97,16 +97,19 @@ export async function generateSealKey(
   }
   const id = request.id ?? bytesToHex(randomBytes(ID_BYTES));
   await assertLabelAndIdUnused(session, label, id);
-  const order = { label, id: new Uint8Array(Buffer.from(id, 'hex')), bits };
-  const halves = type === 'aes' ? [await session.generateAes(order)] : Object.values(await session.generateRsa(order));
-  const fault = await findGeneratedKeyProblem(session, halves, bits);
-  if (fault !== undefined) throw await destroyRejectedKey(session, halves, new QuorateError('hsm-key-unfit', fault));
-  const made = evaluateHsmKeys(halves, new Set(halves))[0];
-  if (made === undefined) throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
-  const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return omitPastExposureWarnings(made);
+  const spec = { label, id: new Uint8Array(Buffer.from(id, 'hex')), bits };
+  const keyObjects =
+    type === 'aes' ? [await session.generateAes(spec)] : Object.values(await session.generateRsa(spec));
+  const problem = await findGeneratedKeyProblem(session, keyObjects, bits);
+  if (problem !== undefined)
+    throw await destroyRejectedKey(session, keyObjects, new QuorateError('hsm-key-unfit', problem));
+  const generated = evaluateHsmKeys(keyObjects, new Set(keyObjects))[0];
+  if (generated === undefined)
+    throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
+  const unfit = generated.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
+  if (unfit.length === 0) return omitPastExposureWarnings(generated);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
-  throw await destroyRejectedKey(session, halves, error);
+  throw await destroyRejectedKey(session, keyObjects, error);
 }
 
 /**
@@ -118,18 +121,20 @@ async function destroyRejectedKey(
   keys: readonly (Pkcs11KeyInfo | undefined)[],
   { code, message, hint }: QuorateError,
 ): Promise<QuorateError> {
-  const gone = await Promise.all(keys.flatMap((key) => (key === undefined ? [] : [session.destroyKey(key)]))).then(
+  const outcome = await Promise.all(keys.flatMap((key) => (key === undefined ? [] : [session.destroyKey(key)]))).then(
     () => 'the new key was destroyed',
     () => 'the new key could not be destroyed, and still exists',
   );
-  return new QuorateError(code, `${message}; ${gone}`, omitUndefined({ hint }));
+  return new QuorateError(code, `${message}; ${outcome}`, omitUndefined({ hint }));
 }
 
 async function assertLabelAndIdUnused(session: OutOfProcessPkcs11Session, label: string, id: string): Promise<void> {
-  const taken = (await findMatchingHsmKeys(session, { label }))[0] ?? (await findMatchingHsmKeys(session, { id }))[0];
-  if (taken === undefined) return;
-  const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
-  throw new QuorateError('hsm-key-exists', `the token already has ${what}`, {
+  const existing =
+    (await findMatchingHsmKeys(session, { label }))[0] ?? (await findMatchingHsmKeys(session, { id }))[0];
+  if (existing === undefined) return;
+  const description =
+    existing.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${existing.label}")`;
+  throw new QuorateError('hsm-key-exists', `the token already has ${description}`, {
     hint: 'Choose another label or id: with duplicates, a server may use either key. Run quorate hsm inspect to see the existing key.',
   });
 }
@@ -139,10 +144,10 @@ async function assertLabelAndIdUnused(session: OutOfProcessPkcs11Session, label:
  */
 async function findGeneratedKeyProblem(
   session: OutOfProcessPkcs11Session,
-  halves: readonly Pkcs11KeyInfo[],
+  keyObjects: readonly Pkcs11KeyInfo[],
   bits: number,
 ): Promise<string | undefined> {
-  for (const key of halves) {
+  for (const key of keyObjects) {
     if (key.bits !== undefined && key.bits !== bits) {
       return `the HSM token created a key of ${key.bits} bits instead of ${bits}`;
     }

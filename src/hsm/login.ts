@@ -61,17 +61,17 @@ export async function logInToHsmOnce(
 ): Promise<void> {
   const { flags } = await library.refresh(token);
   checkPinLockout({ ...token, flags }, options);
-  const isOpen = !flags.loginRequired && !flags.userPinSet;
-  if (isOpen && pin.length === 0) return;
+  const needsNoLogin = !flags.loginRequired && !flags.userPinSet;
+  if (needsNoLogin && pin.length === 0) return;
   try {
     await session.login(pin);
   } catch (error) {
-    if (isOpen && isQuorateError(error) && !['pin-wrong', 'pin-locked'].includes(error.code)) return;
+    if (needsNoLogin && isQuorateError(error) && !['pin-wrong', 'pin-locked'].includes(error.code)) return;
     if (!isQuorateError(error, 'pin-wrong') && !isQuorateError(error, 'pin-unclear')) throw error;
-    const now = await library.refresh(token).catch(() => undefined);
-    if (now === undefined) throw error;
+    const current = await library.refresh(token).catch(() => undefined);
+    if (current === undefined) throw error;
     throw new QuorateError(error.code, error.message, {
-      hint: `${describeLockoutRisk(now.flags)} Check the PIN before you try again.`,
+      hint: `${describeLockoutRisk(current.flags)} Check the PIN before you try again.`,
     });
   }
 }

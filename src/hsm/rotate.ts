@@ -9,7 +9,7 @@ import {
   findConfiguredHsmToken,
   readConfiguredHsmPin,
   type HsmConnectionContext,
-} from './open-seal-hsm-token.ts';
+} from './hsm-connection.ts';
 import { testSealKey } from './key-self-test.ts';
 
 /** An HSM token with the seal's current key and its next key. */
@@ -32,24 +32,24 @@ const ROUNDS = 3;
 export async function prepareNextSealKey(
   settings: HsmTokenSettings,
   label: string,
-  tools: HsmConnectionContext,
+  connection: HsmConnectionContext,
 ): Promise<PreparedKeyRotation> {
   const { oaepHash, encryptOnToken } = settings;
-  const library = await tools.open(settings.lib);
-  const pin = readConfiguredHsmPin(settings, tools);
+  const library = await connection.open(settings.lib);
+  const pin = readConfiguredHsmPin(settings, connection);
   try {
     const token = await findConfiguredHsmToken(library, settings);
     return await library.withSession(token, { write: true }, async (session) => {
       const old = await logInAndFindHsmSealKey(library, session, token, pin, settings);
       if (old.label === label) throw new QuorateError('usage', "the seal's current HSM key already has this label");
-      const there = await findHsmKey(session, { label }).catch((error: unknown) => {
+      const existing = await findHsmKey(session, { label }).catch((error: unknown) => {
         if (isQuorateError(error, 'hsm-key-missing')) return undefined;
         throw error;
       });
-      if (there !== undefined && there.type !== old.type) {
+      if (existing !== undefined && existing.type !== old.type) {
         throw new QuorateError(
           'hsm-key-exists',
-          `"${label}" is an ${there.type} key, but the seal's key is ${old.type}`,
+          `"${label}" is an ${existing.type} key, but the seal's key is ${old.type}`,
           {
             hint: 'Choose another label.',
           },
@@ -57,9 +57,9 @@ export async function prepareNextSealKey(
       }
       const type = old.key.type === 'RSA' ? 'rsa' : 'aes';
       const bits = old.key.bits ?? 256;
-      const made = there ?? (await generateAndTestSealKey(library, session, token, { type, bits, label })).key;
+      const made = existing ?? (await generateAndTestSealKey(library, session, token, { type, bits, label })).key;
       await testSealKey(library, session, made, { rounds: ROUNDS, oaepHash, encryptOnToken });
-      return { token: settings.name, old, made, wasThere: there !== undefined };
+      return { token: settings.name, old, made, wasThere: existing !== undefined };
     });
   } finally {
     pin.wipe();
@@ -81,16 +81,16 @@ export interface CurrentSealKey {
  */
 export async function readCurrentSealKeys(
   { tokens, timeout }: Pick<SealSettings, 'tokens' | 'timeout'>,
-  tools: HsmConnectionContext,
+  connection: HsmConnectionContext,
 ): Promise<ReadonlyMap<string, CurrentSealKey>> {
-  const present = new Map<string, CurrentSealKey>();
+  const currentKeys = new Map<string, CurrentSealKey>();
   for (const settings of tokens) {
-    const library = await ignoreUnavailable(tools.open(settings.lib, { timeout: timeout * 1000 }));
+    const library = await ignoreUnavailable(connection.open(settings.lib, { timeout: timeout * 1000 }));
     if (library === undefined) continue;
     try {
       const token = await ignoreUnavailable(findConfiguredHsmToken(library, settings));
       if (token === undefined) continue;
-      const pin = tryReadSealPin(settings, tools);
+      const pin = tryReadSealPin(settings, connection);
       try {
         const id =
           pin === undefined
@@ -100,7 +100,7 @@ export async function readCurrentSealKeys(
                 {},
                 async (session) => (await logInAndFindHsmSealKey(library, session, token, pin, settings)).id,
               );
-        present.set(settings.name, { serial: token.serial, id });
+        currentKeys.set(settings.name, { serial: token.serial, id });
       } finally {
         pin?.wipe();
       }
@@ -108,7 +108,7 @@ export async function readCurrentSealKeys(
       library.close();
     }
   }
-  return present;
+  return currentKeys;
 }
 
 async function ignoreUnavailable<T>(work: Promise<T>): Promise<T | undefined> {
@@ -120,9 +120,9 @@ async function ignoreUnavailable<T>(work: Promise<T>): Promise<T | undefined> {
   }
 }
 
-function tryReadSealPin(settings: HsmTokenSettings, tools: HsmConnectionContext): Secret | undefined {
+function tryReadSealPin(settings: HsmTokenSettings, connection: HsmConnectionContext): Secret | undefined {
   try {
-    return readConfiguredHsmPin(settings, tools);
+    return readConfiguredHsmPin(settings, connection);
   } catch (error) {
     rethrowUnlessQuorateError(error);
     return undefined;
@@ -132,19 +132,19 @@ function tryReadSealPin(settings: HsmTokenSettings, tools: HsmConnectionContext)
 /**
  * Reports whether a key that a blob needs is the configured key of its HSM token. Names are not enough: a replacement
  * token may reuse a name, and another key the label of a renamed one.
- * @param present from `readCurrentSealKeys`. Tokens missing from it are compared only with the configuration.
+ * @param currentKeys from `readCurrentSealKeys`. Tokens missing from it are compared only with the configuration.
  */
 export function isConfiguredSealKey(
   needed: SnapshotSealKey,
   tokens: readonly HsmTokenSettings[],
-  present: ReadonlyMap<string, CurrentSealKey>,
+  currentKeys: ReadonlyMap<string, CurrentSealKey>,
 ): boolean {
   return tokens.some(({ name, keyLabel, keyId, serial }) => {
-    const now = present.get(name);
-    const [expected, id] = [serial ?? now?.serial, keyId ?? now?.id];
+    const current = currentKeys.get(name);
+    const [expectedSerial, id] = [serial ?? current?.serial, keyId ?? current?.id];
     return (
       name === needed.token &&
-      (expected === undefined || expected === needed.serial) &&
+      (expectedSerial === undefined || expectedSerial === needed.serial) &&
       (keyLabel === undefined || keyLabel === needed.key) &&
       (id === undefined || id === needed.id)
     );
@@ -174,26 +174,26 @@ export async function findSnapshotSealKeys(
   snapshot: AsyncIterable<SnapshotFileChunk>,
 ): Promise<readonly (readonly SnapshotSealKey[])[]> {
   const blobs: (readonly SnapshotSealKey[])[] = [];
-  let held = Buffer.alloc(0);
+  let buffer = Buffer.alloc(0);
   for await (const { file, bytes } of snapshot) {
     if (file !== 'state.bin') continue;
-    held = Buffer.concat([held, bytes]);
+    buffer = Buffer.concat([buffer, bytes]);
     for (;;) {
-      const at = held.indexOf(SHARE_LIST_PREFIX);
-      if (at < 0) {
-        held = held.subarray(Math.max(0, held.length - SHARE_LIST_PREFIX.length));
+      const offset = buffer.indexOf(SHARE_LIST_PREFIX);
+      if (offset < 0) {
+        buffer = buffer.subarray(Math.max(0, buffer.length - SHARE_LIST_PREFIX.length));
         break;
       }
-      held = held.subarray(at);
-      const end = findJsonObjectEnd(held);
+      buffer = buffer.subarray(offset);
+      const end = findJsonObjectEnd(buffer);
       if (end === undefined) {
-        if (held.length < MAX_SHARE_LIST_BYTES) break;
-        held = held.subarray(SHARE_LIST_PREFIX.length);
+        if (buffer.length < MAX_SHARE_LIST_BYTES) break;
+        buffer = buffer.subarray(SHARE_LIST_PREFIX.length);
         continue;
       }
-      const keys = parseShareKeys(held.toString('utf8', 0, end));
+      const keys = parseShareKeys(buffer.toString('utf8', 0, end));
       if (keys !== undefined) blobs.push(keys);
-      held = held.subarray(end);
+      buffer = buffer.subarray(end);
     }
   }
   return blobs;
@@ -203,14 +203,14 @@ export async function findSnapshotSealKeys(
 function findJsonObjectEnd(bytes: Uint8Array): number | undefined {
   let depth = 0;
   let quoted = false;
-  for (let at = 0; at < bytes.length && at < MAX_SHARE_LIST_BYTES; at += 1) {
-    const byte = bytes[at];
-    if (quoted && byte === 0x5c) at += 1;
+  for (let offset = 0; offset < bytes.length && offset < MAX_SHARE_LIST_BYTES; offset += 1) {
+    const byte = bytes[offset];
+    if (quoted && byte === 0x5c) offset += 1;
     else if (byte === 0x22) quoted = !quoted;
     else if (!quoted && (byte === 0x7b || byte === 0x5b)) depth += 1;
     else if (!quoted && (byte === 0x7d || byte === 0x5d)) {
       depth -= 1;
-      if (depth === 0) return at + 1;
+      if (depth === 0) return offset + 1;
     }
   }
   return undefined;

@@ -39,39 +39,42 @@ export async function listHsmKeys(session: OutOfProcessPkcs11Session): Promise<E
 /** Evaluates the matching keys, without reading unrelated ones. */
 export async function findMatchingHsmKeys(
   session: OutOfProcessPkcs11Session,
-  choice: HsmKeySelector,
+  selector: HsmKeySelector,
 ): Promise<EvaluatedHsmKey[]> {
-  const found = await session.findKeys(buildKeyQuery(choice));
+  const keys = await session.findKeys(buildKeyQuery(selector));
   // The other key of a pair may have a different label; only the ID links them.
-  const halves = found.filter((key) => key.class !== 'secret' && key.id.length > 0);
-  const known = new Set(found.map(({ handle }) => bytesToHex(handle)));
-  for (const half of choice.id === undefined ? halves : []) {
-    const other = half.class === 'private' ? 'public' : 'private';
-    if (found.some((key) => key.class === other && bytesToHex(key.id) === bytesToHex(half.id))) continue;
-    for (const key of await session.findKeys({ id: half.id, class: other })) {
-      if (!known.has(bytesToHex(key.handle))) found.push(key);
-      known.add(bytesToHex(key.handle));
+  const pairKeys = keys.filter((key) => key.class !== 'secret' && key.id.length > 0);
+  const seenHandles = new Set(keys.map(({ handle }) => bytesToHex(handle)));
+  for (const pairKey of selector.id === undefined ? pairKeys : []) {
+    const otherClass = pairKey.class === 'private' ? 'public' : 'private';
+    if (keys.some((key) => key.class === otherClass && bytesToHex(key.id) === bytesToHex(pairKey.id))) continue;
+    for (const key of await session.findKeys({ id: pairKey.id, class: otherClass })) {
+      if (!seenHandles.has(bytesToHex(key.handle))) keys.push(key);
+      seenHandles.add(bytesToHex(key.handle));
     }
   }
-  return probeAndEvaluateKeys(session, found);
+  return probeAndEvaluateKeys(session, keys);
 }
 
 /**
  * Finds the only key that matches the selector.
  * @throws QuorateError `hsm-key-missing`, listing the available keys, or `hsm-key-ambiguous`.
  */
-export async function findHsmKey(session: OutOfProcessPkcs11Session, choice: HsmKeySelector): Promise<EvaluatedHsmKey> {
-  const fitting =
-    Object.keys(choice).length === 0 ? await listHsmKeys(session) : await findMatchingHsmKeys(session, choice);
-  const [key, ...others] = fitting;
+export async function findHsmKey(
+  session: OutOfProcessPkcs11Session,
+  selector: HsmKeySelector,
+): Promise<EvaluatedHsmKey> {
+  const matches =
+    Object.keys(selector).length === 0 ? await listHsmKeys(session) : await findMatchingHsmKeys(session, selector);
+  const [key, ...others] = matches;
   if (key === undefined) {
-    throw new QuorateError('hsm-key-missing', `the token has no ${describeKeyChoice(choice)}`, {
+    throw new QuorateError('hsm-key-missing', `the token has no ${describeKeyChoice(selector)}`, {
       hint: await describeAvailableKeys(session),
     });
   }
   if (others.length > 0) {
-    throw new QuorateError('hsm-key-ambiguous', `${fitting.length} keys match: ${describeKeyChoice(choice)}`, {
-      hint: `Choose one by its id: ${fitting
+    throw new QuorateError('hsm-key-ambiguous', `${matches.length} keys match: ${describeKeyChoice(selector)}`, {
+      hint: `Choose one by its id: ${matches
         .slice(0, MAX_LISTED_KEYS)
         .map(({ id }) => id)
         .join(', ')}.`,
@@ -102,12 +105,12 @@ async function probeAndEvaluateKeys(
   session: OutOfProcessPkcs11Session,
   keys: readonly Pkcs11KeyInfo[],
 ): Promise<EvaluatedHsmKey[]> {
-  const kept = new Set<Pkcs11KeyInfo>();
+  const unreadableKeys = new Set<Pkcs11KeyInfo>();
   for (const key of keys) {
-    const isOpen = key.class !== 'public' && key.flags.sensitive !== true && key.flags.extractable === false;
-    if (isOpen && (await session.tryToReadValue(key)) !== 'readable') kept.add(key);
+    const mayBeReadable = key.class !== 'public' && key.flags.sensitive !== true && key.flags.extractable === false;
+    if (mayBeReadable && (await session.tryToReadValue(key)) !== 'readable') unreadableKeys.add(key);
   }
-  return evaluateHsmKeys(keys, kept);
+  return evaluateHsmKeys(keys, unreadableKeys);
 }
 
 /** A problem with a key. An `unfit` key must not be used for a seal; warnings are informational. */
@@ -147,11 +150,11 @@ export const MECHANISM_NAMES: Readonly<Record<SealMechanism, string>> = {
 };
 
 /** Restricts a key's mechanisms to those that its HSM token offers. */
-export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: ReadonlySet<string>): EvaluatedHsmKey {
-  const lacking = key.mechanisms.map((one) => MECHANISM_NAMES[one]).filter((name) => !offered.has(name));
-  if (lacking.length === 0) return key;
-  const faults = [unfitProblem(`the token does not support ${lacking.join(', ')}`), ...key.faults];
-  return { ...key, mechanisms: key.mechanisms.filter((one) => offered.has(MECHANISM_NAMES[one])), faults };
+export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, supported: ReadonlySet<string>): EvaluatedHsmKey {
+  const unsupported = key.mechanisms.map((one) => MECHANISM_NAMES[one]).filter((name) => !supported.has(name));
+  if (unsupported.length === 0) return key;
+  const faults = [unfitProblem(`the token does not support ${unsupported.join(', ')}`), ...key.faults];
+  return { ...key, mechanisms: key.mechanisms.filter((one) => supported.has(MECHANISM_NAMES[one])), faults };
 }
 
 /**
@@ -164,41 +167,41 @@ export function omitPastExposureWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey 
 
 /**
  * Pairs RSA keys by ID and size, or by label if they have no ID, and evaluates every key. Sorts by label, then ID.
- * @param kept keys whose value the HSM token refused to reveal, whatever their attributes say.
+ * @param unreadableKeys keys whose value the HSM token refused to reveal, whatever their attributes say.
  */
 export function evaluateHsmKeys(
   keys: readonly Pkcs11KeyInfo[],
-  kept: ReadonlySet<Pkcs11KeyInfo> = NO_KEYS,
+  unreadableKeys: ReadonlySet<Pkcs11KeyInfo> = NO_KEYS,
 ): EvaluatedHsmKey[] {
   const publics = new Set(keys.filter((key) => key.class === 'public'));
-  const judged = keys
+  const evaluated = keys
     .filter((key) => key.class !== 'public')
     .map((key) => {
-      const half = key.class === 'private' ? findPublicHalf(key, [...publics]) : undefined;
-      if (half !== undefined) publics.delete(half);
-      return evaluateKey(key, half, kept);
+      const publicKey = key.class === 'private' ? findPublicHalf(key, [...publics]) : undefined;
+      if (publicKey !== undefined) publics.delete(publicKey);
+      return evaluateKey(key, publicKey, unreadableKeys);
     });
-  return [...judged, ...[...publics].map((key) => evaluateKey(key, undefined, kept))].toSorted(
+  return [...evaluated, ...[...publics].map((key) => evaluateKey(key, undefined, unreadableKeys))].toSorted(
     (a, b) => a.label.localeCompare(b.label) || a.id.localeCompare(b.id),
   );
 }
 
 function findPublicHalf(key: Pkcs11KeyInfo, publics: readonly Pkcs11KeyInfo[]): Pkcs11KeyInfo | undefined {
-  const like = publics.filter(
+  const candidates = publics.filter(
     (one) => bytesToHex(one.id) === bytesToHex(key.id) && one.type === key.type && one.bits === key.bits,
   );
-  return like.find(({ label }) => label === key.label) ?? (key.id.length > 0 ? like[0] : undefined);
+  return candidates.find(({ label }) => label === key.label) ?? (key.id.length > 0 ? candidates[0] : undefined);
 }
 
 function evaluateKey(
   key: Pkcs11KeyInfo,
   publicKey: Pkcs11KeyInfo | undefined,
-  kept: ReadonlySet<Pkcs11KeyInfo>,
+  unreadableKeys: ReadonlySet<Pkcs11KeyInfo>,
 ): EvaluatedHsmKey {
   const faults =
     key.class === 'public'
       ? [unfitProblem('its private key is not on this token')]
-      : findKeyProblems(key, publicKey, kept.has(key));
+      : findKeyProblems(key, publicKey, unreadableKeys.has(key));
   return {
     label: key.label,
     id: bytesToHex(key.id),
@@ -215,54 +218,60 @@ function listSealMechanisms(key: Pkcs11KeyInfo): SealMechanism[] {
   return key.type === 'RSA' ? ['rsa-oaep'] : [];
 }
 
-function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefined, isKept: boolean): KeyProblem[] {
+function findKeyProblems(
+  key: Pkcs11KeyInfo,
+  publicKey: Pkcs11KeyInfo | undefined,
+  isUnreadable: boolean,
+): KeyProblem[] {
   const { flags, bits, type } = key;
-  const faults: KeyProblem[] = [];
+  const problems: KeyProblem[] = [];
   if (flags.extractable !== false)
-    faults.push(unfitProblem(describeFlagProblem(flags.extractable, 'the key can be extracted', 'extractable')));
-  if (flags.sensitive !== true && !isKept)
-    faults.push(
+    problems.push(unfitProblem(describeFlagProblem(flags.extractable, 'the key can be extracted', 'extractable')));
+  if (flags.sensitive !== true && !isUnreadable)
+    problems.push(
       unfitProblem(
         describeFlagProblem(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive'),
       ),
     );
   if (flags.neverExtractable === false && flags.extractable === false) {
-    faults.push(pastExposureWarning('the key was extractable in the past'));
+    problems.push(pastExposureWarning('the key was extractable in the past'));
   }
   if (flags.alwaysSensitive === false && flags.sensitive === true) {
-    faults.push(pastExposureWarning("the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false)"));
+    problems.push(pastExposureWarning("the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false)"));
   }
   if (flags.local === false)
-    faults.push(pastExposureWarning('the token does not report that it generated the key (some tokens never do)'));
-  if (flags.private === false) faults.push(keyWarning('the key can be used without the PIN'));
-  if (flags.token === false) faults.push(unfitProblem('it is a session key, not stored on the token'));
-  const opensOthers = flags.decrypt === true && flags.wrap === true;
-  if (opensOthers)
-    faults.push(
+    problems.push(pastExposureWarning('the token does not report that it generated the key (some tokens never do)'));
+  if (flags.private === false) problems.push(keyWarning('the key can be used without the PIN'));
+  if (flags.token === false) problems.push(unfitProblem('it is a session key, not stored on the token'));
+  const canExtractOtherKeys = flags.decrypt === true && flags.wrap === true;
+  if (canExtractOtherKeys)
+    problems.push(
       keyWarning('the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'),
     );
-  const wide = UNNEEDED_KEY_USAGES.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
-  if (wide.length > 0) faults.push(keyWarning(`the key is also allowed to ${wide.join(', ')}`));
+  const extraUsages = UNNEEDED_KEY_USAGES.filter(
+    (flag) => flags[flag] === true && !(canExtractOtherKeys && flag === 'wrap'),
+  );
+  if (extraUsages.length > 0) problems.push(keyWarning(`the key is also allowed to ${extraUsages.join(', ')}`));
   if (type === 'AES') {
     if (flags.encrypt !== true || flags.decrypt !== true)
-      faults.push(unfitProblem('the key is not allowed to both encrypt and decrypt'));
+      problems.push(unfitProblem('the key is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < RECOMMENDED_AES_BITS)
-      faults.push(keyWarning(`the key has ${bits} bits; AES-256 is recommended`));
+      problems.push(keyWarning(`the key has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
-    if (flags.decrypt !== true) faults.push(unfitProblem('the key is not allowed to decrypt'));
+    if (flags.decrypt !== true) problems.push(unfitProblem('the key is not allowed to decrypt'));
     // quorate-kms derives the public key from the private key's attributes; OpenBao's own plugins need the object.
     if (publicKey === undefined)
-      faults.push(
+      problems.push(
         keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"),
       );
     if (bits !== undefined && bits < MIN_RSA_BITS)
-      faults.push(unfitProblem(`the key size of ${bits} bits is too small`));
+      problems.push(unfitProblem(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
-      faults.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));
+      problems.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));
   } else {
-    faults.push(unfitProblem('a seal needs an AES or RSA key'));
+    problems.push(unfitProblem('a seal needs an AES or RSA key'));
   }
-  return faults;
+  return problems;
 }
 
 const unfitProblem = (text: string): KeyProblem => ({ severity: 'unfit', text });
@@ -272,8 +281,8 @@ const pastExposureWarning = (cause: string): KeyProblem => ({
   isAboutHistory: true,
 });
 
-function describeFlagProblem(value: boolean | undefined, words: string, attribute: string): string {
-  return value === undefined ? `the HSM token does not report whether the key is ${attribute}` : words;
+function describeFlagProblem(value: boolean | undefined, message: string, attribute: string): string {
+  return value === undefined ? `the HSM token does not report whether the key is ${attribute}` : message;
 }
 
 /** Formats bytes, such as a CKA_ID, as hexadecimal: `0a1b`. */

@@ -52,9 +52,9 @@ export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec):
   }
   if (tokens.length === 1) return formatStanza('quorate-kms', pluginSettings(first, ''));
   const numbered = tokens.flatMap((token, index) => {
-    const isLone = tokens.every((one) => one === token || one.label !== token.label);
+    const hasUniqueLabel = tokens.every((one) => one === token || one.label !== token.label);
     // The plugin names HSM tokens by label, so tokens that share one are identified by serial instead.
-    return pluginSettings(isLone ? token : { ...token, label: '' }, `token${index + 1}_`);
+    return pluginSettings(hasUniqueLabel ? token : { ...token, label: '' }, `token${index + 1}_`);
   });
   return formatStanza('quorate-kms', [['threshold', threshold.toString()], ...numbered]);
 }

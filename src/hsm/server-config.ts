@@ -50,7 +50,8 @@ const SERVER_CONSUMED_KEYS = /^(?:purpose|disabled|health_check_.*)$/;
  */
 export function parseServerConfig(files: readonly { readonly name: string; readonly text: string }[]): ServerConfig {
   const roots = files.map(({ name, text }) => ({ name, root: parseHcl(text, name) }));
-  const placed = (name: string, line: number | undefined): string => (line === undefined ? name : `${name}:${line}`);
+  const formatLocation = (name: string, line: number | undefined): string =>
+    line === undefined ? name : `${name}:${line}`;
   return {
     multiseal: roots.some(({ name, root }) =>
       parseHclBoolean(findValue(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
@@ -74,14 +75,14 @@ export function parseServerConfig(files: readonly { readonly name: string; reado
           sha256: findString(body, 'sha256sum'),
           args: findStringList(body, 'args'),
           env: findStringList(body, 'env'),
-          place: placed(name, line),
+          place: formatLocation(name, line),
         })),
     ),
     seals: roots.flatMap(({ name, root }) =>
       findHclBlocks(root, 'seal', 1).map(({ labels, body, line }) => ({
         type: labels[0] ?? '',
-        ...readStanzaSettings(body, placed(name, line)),
-        place: placed(name, line),
+        ...readStanzaSettings(body, formatLocation(name, line)),
+        place: formatLocation(name, line),
       })),
     ),
   };
@@ -89,22 +90,22 @@ export function parseServerConfig(files: readonly { readonly name: string; reado
 
 /**
  * Builds a plugin's environment. The server's variables override the stanza's `env` (OpenBao 2.7.2).
- * @param known the known part of the server's environment.
+ * @param serverEnv the known part of the server's environment.
  */
 export function buildPluginEnvironment(
   plugin: PluginStanza | undefined,
-  known: Readonly<Record<string, string | undefined>>,
+  serverEnv: Readonly<Record<string, string | undefined>>,
 ): Readonly<Record<string, string | undefined>> {
-  const own = (plugin?.env ?? []).map((pair): [string, string] => {
+  const stanzaEnv = (plugin?.env ?? []).map((pair): [string, string] => {
     const [name = '', ...value] = pair.split('=');
     return [name, value.join('=')];
   });
-  return { ...Object.fromEntries(own), ...known };
+  return { ...Object.fromEntries(stanzaEnv), ...serverEnv };
 }
 
 function readStanzaSettings(
   body: HclObject,
-  place: string,
+  location: string,
 ): Pick<ParsedSealStanza, 'settings' | 'nested' | 'twice' | 'disabled'> {
   const settings = new Map<string, string>();
   const nested: string[] = [];
@@ -112,12 +113,12 @@ function readStanzaSettings(
   let disabled = false;
   for (const { keys, value, octal } of body.entries) {
     const key = keys.join(' ');
-    if (key === 'disabled') disabled = parseHclBoolean(value, `${place}: disabled`);
+    if (key === 'disabled') disabled = parseHclBoolean(value, `${location}: disabled`);
     if (SERVER_CONSUMED_KEYS.test(key)) continue;
     if (octal === true) {
       throw new QuorateError(
         'document-invalid',
-        `${place}: ${key} begins with 0, so the server reads it as octal; put text, such as a PIN, in quotes`,
+        `${location}: ${key} begins with 0, so the server reads it as octal; put text, such as a PIN, in quotes`,
       );
     }
     if (settings.has(key)) twice.push(key);
@@ -128,14 +129,14 @@ function readStanzaSettings(
 }
 
 /** Parses a boolean as the server does: strings as in Go's strconv.ParseBool, and every number but 0 as true. */
-function parseHclBoolean(value: HclValue, what: string): boolean {
+function parseHclBoolean(value: HclValue, subject: string): boolean {
   if (typeof value === 'boolean') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return Number(value) !== 0;
   if (typeof value === 'string') {
     if (['1', 't', 'T', 'TRUE', 'true', 'True'].includes(value)) return true;
     if (['', '0', 'f', 'F', 'FALSE', 'false', 'False'].includes(value)) return false;
   }
-  throw new QuorateError('document-invalid', `${what} must be true or false`);
+  throw new QuorateError('document-invalid', `${subject} must be true or false`);
 }
 
 function findValue(body: HclObject, key: string): HclValue | undefined {
@@ -205,30 +206,30 @@ export function getHsmVariableName(
 export function applySealEnvironment(
   config: ServerConfig,
   server: ServerVariant,
-  known: Readonly<Record<string, string | undefined>>,
+  serverEnv: Readonly<Record<string, string | undefined>>,
 ): ServerConfig {
   const seals = config.seals.map((seal): ParsedSealStanza => {
     if (seal.type !== 'pkcs11') return seal;
     const env = buildPluginEnvironment(
       config.plugins.findLast(({ name }) => name === seal.type),
-      known,
+      serverEnv,
     );
-    const given = PKCS11_SEAL_SETTINGS.flatMap((key): [string, string][] => {
+    const envSettings = PKCS11_SEAL_SETTINGS.flatMap((key): [string, string][] => {
       const name = getHsmVariableName(key, seal, server);
       const value = env[name] ?? '';
       return value === '' ? [] : [[key, key === 'pin' ? `env://${name}` : value]];
     });
-    return { ...seal, settings: new Map([...seal.settings, ...given]) };
+    return { ...seal, settings: new Map([...seal.settings, ...envSettings]) };
   });
   return { ...config, seals };
 }
 
 export function readBuiltInSealFeatures({ settings }: ParsedSealStanza, server: ServerVariant): BuiltInSealFeatures {
-  const other = UNTESTABLE_MECHANISMS[Number(settings.get('mechanism') ?? '')];
+  const untestable = UNTESTABLE_MECHANISMS[Number(settings.get('mechanism') ?? '')];
   const [label, id] = [settings.get('hmac_key_label'), settings.get('hmac_key_id')?.replace(/^0x/i, '').toLowerCase()];
   return {
-    untried: other?.name,
-    hmacKey: other?.takesHmac === true ? omitUndefined({ label, id }) : undefined,
+    untried: untestable?.name,
+    hmacKey: untestable?.takesHmac === true ? omitUndefined({ label, id }) : undefined,
     generates: server === 'vault' && ['1', 't', 'true'].includes(settings.get('generate_key')?.toLowerCase() ?? ''),
   };
 }

@@ -69,7 +69,7 @@ export class CleanupWatchdog {
 
   /** Replaces the list of processes to kill when this one exits. A negative id is a process group. */
   async guard(pids: readonly number[]): Promise<void> {
-    await this.#tell(`pids ${pids.join(' ')}`);
+    await this.#sendCommand(`pids ${pids.join(' ')}`);
   }
 
   /** Adds a GnuPG home to remove, along with its agent, when this process exits. */
@@ -79,7 +79,7 @@ export class CleanupWatchdog {
         'usage',
         'the path of a GnuPG home must not start or end with whitespace, or contain a newline',
       );
-    await this.#tell(`home ${home}`);
+    await this.#sendCommand(`home ${home}`);
   }
 
   /** Stops the watchdog, leaving the guarded processes and homes untouched. */
@@ -92,7 +92,7 @@ export class CleanupWatchdog {
   }
 
   /** Sends a command. Resolves once the kernel has buffered it, so it is read even if this process dies immediately. */
-  #tell(line: string): Promise<void> {
+  #sendCommand(line: string): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#input.write(`${line}\n`, (error) => {
         if (error == null) resolve();

@@ -41,9 +41,9 @@ export async function createPeerFolders(folder: string, names: readonly string[]
     await writeNewFile(join(folder, CA_FILE), certificates.ca);
     await Promise.all(
       names.map(async (name, index) => {
-        const own = join(folder, name);
-        await mkdir(join(own, PEER_FILES.data), { recursive: true, mode: 0o700 });
-        await writeCertificate(own, certificates.peers[index] as PeerCertificate);
+        const peerFolder = join(folder, name);
+        await mkdir(join(peerFolder, PEER_FILES.data), { recursive: true, mode: 0o700 });
+        await writeCertificate(peerFolder, certificates.peers[index] as PeerCertificate);
       }),
     );
   } finally {
@@ -61,27 +61,27 @@ export async function allocatePeerPorts(
   names: readonly string[],
   ports?: readonly number[],
 ): Promise<readonly PeerPorts[]> {
-  const free = await reserveFreePorts(2 * names.length);
+  const freePorts = await reserveFreePorts(2 * names.length);
   return names.map((name, index) => ({
     name,
-    port: ports?.[index] ?? (free[2 * index] as number),
-    clusterPort: free[2 * index + 1] as number,
+    port: ports?.[index] ?? (freePorts[2 * index] as number),
+    clusterPort: freePorts[2 * index + 1] as number,
   }));
 }
 
 /** Writes the servers' configuration files, and a quorate.yaml for the cluster. */
 export async function writeClusterConfigs(
   folder: string,
-  places: readonly PeerPorts[],
+  allPorts: readonly PeerPorts[],
   settings: ServerConfigOptions,
 ): Promise<void> {
   await Promise.all(
-    places.map((place) =>
-      replaceFile(join(folder, place.name, PEER_FILES.config), renderServerConfig(place, places, settings)),
+    allPorts.map((peerPorts) =>
+      replaceFile(join(folder, peerPorts.name, PEER_FILES.config), renderServerConfig(peerPorts, allPorts, settings)),
     ),
   );
-  const peers = places
-    .map((place) => `      - { name: ${place.name}, address: '${formatPeerAddress(place)}' }\n`)
+  const peers = allPorts
+    .map((peerPorts) => `      - { name: ${peerPorts.name}, address: '${formatPeerAddress(peerPorts)}' }\n`)
     .join('');
   const text = `# A temporary cluster on this machine.\nclusters:\n  rehearsal:\n    ca: ${CA_FILE}\n    peers:\n${peers}`;
   await replaceFile(join(folder, CLUSTER_CONFIG_FILE), text);
@@ -140,16 +140,16 @@ const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
  * Renders one peer's configuration. Paths are relative to the peer's folder, so that the audit stanza is identical on
  * all peers: OpenBao's standbys refuse to serve if theirs differs from the active node's (observed on 2.7.2).
  */
-function renderServerConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
-  const others = all.filter((peer) => peer.name !== own.name);
+function renderServerConfig(self: PeerPorts, allPeers: readonly PeerPorts[], options: ServerConfigOptions): string {
+  const others = allPeers.filter((peer) => peer.name !== self.name);
   return `cluster_name = "rehearsal"
-api_addr = "https://127.0.0.1:${own.port}"
-cluster_addr = "https://127.0.0.1:${own.clusterPort}"
+api_addr = "https://127.0.0.1:${self.port}"
+cluster_addr = "https://127.0.0.1:${self.clusterPort}"
 log_level = "info"
 ${options.flavour === 'vault' ? 'disable_mlock = true\n' : ''}
 listener "tcp" {
-  address = "127.0.0.1:${own.port}"
-  cluster_address = "127.0.0.1:${own.clusterPort}"
+  address = "127.0.0.1:${self.port}"
+  cluster_address = "127.0.0.1:${self.clusterPort}"
   tls_cert_file = "${PEER_FILES.certificate}"
   tls_key_file = "${PEER_FILES.key}"
   ${options.listener}
@@ -157,9 +157,9 @@ listener "tcp" {
 
 storage "raft" {
   path = "${PEER_FILES.data}"
-  node_id = "${own.name}"
+  node_id = "${self.name}"
   performance_multiplier = "1"
-${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(renderRetryJoin).join('') : ''}}
+${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(self.name) ? others.map(renderRetryJoin).join('') : ''}}
 ${options.audit && options.flavour === 'openbao' ? renderAuditStanza() : ''}
 ${options.seal}
 ${options.extra}

@@ -73,17 +73,17 @@ interface ThrowawayPeer {
  * @throws QuorateError `file-exists` if the folder is not empty, `program-failed` with the end of a server's log,
  * `cancelled`. On failure no server keeps running, and the folder is removed if this call created it.
  */
-export async function startThrowawayCluster(given: ThrowawayClusterOptions): Promise<ThrowawayCluster> {
-  const mayStay = existsSync(given.folder);
-  const folder = await ensureEmptyFolder(given.folder);
+export async function startThrowawayCluster(initialOptions: ThrowawayClusterOptions): Promise<ThrowawayCluster> {
+  const folderExisted = existsSync(initialOptions.folder);
+  const folder = await ensureEmptyFolder(initialOptions.folder);
   const watchdog = await CleanupWatchdog.start();
   let cluster: ThrowawayCluster | undefined;
   try {
-    const options = { ...given, ...(await given.prepare?.(folder)) };
+    const options = { ...initialOptions, ...(await initialOptions.prepare?.(folder)) };
     const names = Array.from({ length: options.peers ?? 3 }, (_, index) => `peer-${index + 1}`);
     await createPeerFolders(folder, names);
-    for (let tries = 1; ; tries += 1) {
-      const places = await allocatePeerPorts(names, options.ports);
+    for (let attempt = 1; ; attempt += 1) {
+      const allPorts = await allocatePeerPorts(names, options.ports);
       const settings = {
         flavour: options.flavour,
         audit: options.audit ?? true,
@@ -93,27 +93,27 @@ export async function startThrowawayCluster(given: ThrowawayClusterOptions): Pro
         restores: options.restores ?? false,
       };
       // On one CPU, OpenBao can hang in its init while `retry_join` is running (docs/server-behaviour.md, L7).
-      await writeClusterConfigs(folder, places, {
+      await writeClusterConfigs(folder, allPorts, {
         ...settings,
         joining: options.joins === false ? [] : names.slice(1),
       });
-      cluster = new ThrowawayCluster(folder, places, options, watchdog);
+      cluster = new ThrowawayCluster(folder, allPorts, options, watchdog);
       try {
         await cluster.startAll();
         // Give every peer `retry_join`, so that one that is wiped later rejoins by itself.
-        await writeClusterConfigs(folder, places, { ...settings, joining: names });
+        await writeClusterConfigs(folder, allPorts, { ...settings, joining: names });
         return cluster;
       } catch (error) {
         await cluster.killAll('SIGKILL');
-        if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !isPortInUseError(error)) throw error;
+        if (options.ports !== undefined || attempt === MAX_PORT_ATTEMPTS || !isPortInUseError(error)) throw error;
         // Delete the logs, so that their errors are not attributed to the next attempt, which uses other ports.
         await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
       }
     }
   } catch (error) {
     await watchdog.release();
-    const made = mayStay ? (await readdir(folder)).map((name) => join(folder, name)) : [folder];
-    for (const path of made) await rm(path, { recursive: true, force: true });
+    const createdPaths = folderExisted ? (await readdir(folder)).map((name) => join(folder, name)) : [folder];
+    for (const path of createdPaths) await rm(path, { recursive: true, force: true });
     throw error;
   }
 }
@@ -135,7 +135,7 @@ export class ThrowawayCluster {
   /** Use `startThrowawayCluster`. */
   constructor(
     folder: string,
-    places: readonly PeerPorts[],
+    allPorts: readonly PeerPorts[],
     options: ThrowawayClusterOptions,
     watchdog: CleanupWatchdog,
   ) {
@@ -144,7 +144,7 @@ export class ThrowawayCluster {
     this.#signal = options.signal;
     this.#watchdog = Promise.resolve(watchdog);
     this.#watchdogPid = watchdog.pid;
-    this.#processes = places.map(
+    this.#processes = allPorts.map(
       ({ name, port }) =>
         new ServerProcess({
           name,
@@ -155,7 +155,7 @@ export class ThrowawayCluster {
           environment: options.environment ?? {},
         }),
     );
-    this.peers = places.map((place, index) => describePeer(folder, place, () => this.#processes[index]?.pid));
+    this.peers = allPorts.map((peerPorts, index) => describePeer(folder, peerPorts, () => this.#processes[index]?.pid));
   }
 
   get caFile(): string {
@@ -278,20 +278,20 @@ export class ThrowawayCluster {
   }
 }
 
-function describePeer(folder: string, place: PeerPorts, pid: () => number | undefined): ThrowawayPeer {
-  const own = join(folder, place.name);
+function describePeer(folder: string, peerPorts: PeerPorts, pid: () => number | undefined): ThrowawayPeer {
+  const peerFolder = join(folder, peerPorts.name);
   return {
-    ...place,
-    address: formatPeerAddress(place),
+    ...peerPorts,
+    address: formatPeerAddress(peerPorts),
     get pid() {
       return pid();
     },
-    folder: own,
-    dataFolder: join(own, PEER_FILES.data),
-    logFile: join(own, PEER_FILES.log),
-    auditFile: join(own, PEER_FILES.audit),
-    certificateFile: join(own, PEER_FILES.certificate),
-    keyFile: join(own, PEER_FILES.key),
+    folder: peerFolder,
+    dataFolder: join(peerFolder, PEER_FILES.data),
+    logFile: join(peerFolder, PEER_FILES.log),
+    auditFile: join(peerFolder, PEER_FILES.audit),
+    certificateFile: join(peerFolder, PEER_FILES.certificate),
+    keyFile: join(peerFolder, PEER_FILES.key),
   };
 }
 

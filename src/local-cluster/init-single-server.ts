@@ -9,22 +9,22 @@ const READY_TIMEOUT_MS = 60_000;
  * @returns a session with the only copy of its root token.
  */
 export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): Promise<PeerSession> {
-  const made = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
+  const initResponse = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
   try {
-    const [share] = made.shares;
+    const [share] = initResponse.shares;
     if (share === undefined)
       throw new QuorateError('server-response', 'the temporary server returned no unseal key share');
     await peer.unseal(share, { signal });
-    const until = Date.now() + READY_TIMEOUT_MS;
+    const deadline = Date.now() + READY_TIMEOUT_MS;
     while (!(await isActiveNode(peer))) {
-      if (Date.now() > until) throw new QuorateError('server-timeout', 'the temporary server did not become ready');
+      if (Date.now() > deadline) throw new QuorateError('server-timeout', 'the temporary server did not become ready');
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
-    return peer.session(made.rootToken);
+    return peer.session(initResponse.rootToken);
   } finally {
-    made.raw.wipe();
-    made.rootToken.wipe();
-    for (const share of made.shares) share.wipe();
+    initResponse.raw.wipe();
+    initResponse.rootToken.wipe();
+    for (const share of initResponse.shares) share.wipe();
   }
 }
 

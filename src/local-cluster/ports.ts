@@ -18,8 +18,8 @@ const reservations: Socket[] = [];
  */
 export async function reserveFreePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
-  for (let tries = 0; ports.length < count; tries += 1) {
-    if (tries >= MAX_PORT_ATTEMPTS) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
+  for (let attempts = 0; ports.length < count; attempts += 1) {
+    if (attempts >= MAX_PORT_ATTEMPTS) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
     const port = randomInt(LOWEST, HIGHEST) & ~1;
     if ((await reservePort(port)) && (await isPortFree(port)) && (await isPortFree(port + 1))) ports.push(port);
   }

@@ -36,8 +36,8 @@ export class ServerProcess {
   readonly place: ServerSettings;
   #child: ChildProcess | undefined;
 
-  constructor(place: ServerSettings) {
-    this.place = place;
+  constructor(settings: ServerSettings) {
+    this.place = settings;
   }
 
   get running(): boolean {
@@ -49,10 +49,10 @@ export class ServerProcess {
   }
 
   /**
-   * Starts the server. `guarded` is awaited once the process id is known, before the server binary runs.
+   * Starts the server. `registerWithWatchdog` is awaited once the process id is known, before the server binary runs.
    * @throws QuorateError `program-failed` if the process cannot be created.
    */
-  async spawn(guarded: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
+  async spawn(registerWithWatchdog: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
     if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
     const { folder, binary, environment } = this.place;
     const log = await open(join(folder, PEER_FILES.log), 'a', 0o600);
@@ -77,7 +77,7 @@ export class ServerProcess {
         },
       );
       this.#child = child;
-      await startProcessUnderWatchdog(child, this.place.name, guarded);
+      await startProcessUnderWatchdog(child, this.place.name, registerWithWatchdog);
     } finally {
       await log.close();
     }
@@ -91,11 +91,11 @@ export class ServerProcess {
     const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
     const check = async (): Promise<boolean> => {
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
-      if (!this.running) throw await this.#failure('exited while starting');
+      if (!this.running) throw await this.#describeFailure('exited while starting');
       return acceptsTlsConnections(this.place.port, secureContext);
     };
     const isListening = await pollUntil(check, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
-    if (!isListening) throw await this.#failure('is not listening after 2 minutes');
+    if (!isListening) throw await this.#describeFailure('is not listening after 2 minutes');
   }
 
   /**
@@ -105,8 +105,8 @@ export class ServerProcess {
   async kill(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child;
     if (child === undefined || !this.running) return;
-    const ends = signal === 'SIGKILL' || signal === 'SIGTERM' || signal === 'SIGINT';
-    if (!ends) {
+    const isTerminating = signal === 'SIGKILL' || signal === 'SIGTERM' || signal === 'SIGINT';
+    if (!isTerminating) {
       child.kill(signal);
       return;
     }
@@ -118,8 +118,8 @@ export class ServerProcess {
     clearTimeout(timer);
   }
 
-  #failure(what: string): Promise<QuorateError> {
-    return describeServerFailure(`${this.place.name} ${what}`, join(this.place.folder, PEER_FILES.log));
+  #describeFailure(problem: string): Promise<QuorateError> {
+    return describeServerFailure(`${this.place.name} ${problem}`, join(this.place.folder, PEER_FILES.log));
   }
 }
 

@@ -67,12 +67,12 @@ export async function createSimulatedCustodians(options: CustodiansOptions): Pro
     await watchdog.release();
   };
   const leave = async (): Promise<void> => {
-    const end = (home: string): Promise<void> =>
+    const releaseHome = (home: string): Promise<void> =>
       home.startsWith(`${options.folder}/`) ? stopGpgAgents(home, options.run) : removeGnupgHome(home, options.run);
-    await Promise.all(gnupgHomes.map(end));
+    await Promise.all(gnupgHomes.map(releaseHome));
     await watchdog.release();
   };
-  const made = await Promise.allSettled(
+  const results = await Promise.allSettled(
     options.names.map(async (name) => {
       const folder = join(options.folder, name);
       await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -82,12 +82,12 @@ export async function createSimulatedCustodians(options: CustodiansOptions): Pro
       return generateKeys(name, folder, home, options);
     }),
   );
-  const failed = made.find((one) => one.status === 'rejected');
+  const failed = results.find((one) => one.status === 'rejected');
   if (failed !== undefined) {
     await cleanUp();
     throw failed.reason;
   }
-  const people = made.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  const people = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   return { people, gnupgHomes, cleanUp, leave, keep: () => watchdog.release() };
 }
 
@@ -176,12 +176,12 @@ export async function removeGnupgHome(home: string, run: SubprocessRunner): Prom
 }
 
 async function stopGpgAgents(home: string, run: SubprocessRunner): Promise<void> {
-  const ended = run({
+  const killResult = run({
     program: 'gpgconf',
     args: ['--homedir', home, '--kill', 'all'],
     statuses: 'any',
     timeout: 10_000,
   });
   // Without gpgconf, no agent was started. An agent also exits by itself once its home is removed.
-  await ended.catch(() => undefined);
+  await killResult.catch(() => undefined);
 }

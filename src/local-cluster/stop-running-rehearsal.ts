@@ -26,7 +26,7 @@ const stateFileSchema = v.strictObject({
       config: v.string(),
     }),
   ),
-  /** The folder of a PostgreSQL server that was started with `buildPostgresMarkerArgument`. */
+  /** The folder of a PostgreSQL server that was started with `buildPostgresProcessTag`. */
   postgres: v.optional(v.string()),
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
@@ -52,7 +52,7 @@ interface KeptServer {
  * Builds the argument by which `stopRunningRehearsal` identifies a PostgreSQL server: a custom setting, which has no effect. Its
  * working directory cannot be used, because root in a container may not read that of another user's process.
  */
-export function buildPostgresMarkerArgument(folder: string): string {
+export function buildPostgresProcessTag(folder: string): string {
   return `--quorate.rehearsal=${folder}`;
 }
 
@@ -76,15 +76,15 @@ function listOwnedFolders({
   return new Set([...servers, ...gnupgHomes, ...folders]);
 }
 
-/** Lists every file and link under `folder`, skipping the folders in `without`. */
-async function listFilesRecursively(folder: string, without: ReadonlySet<string>): Promise<readonly string[]> {
+/** Lists every file and link under `folder`, skipping the folders in `skippedFolders`. */
+async function listFilesRecursively(folder: string, skippedFolders: ReadonlySet<string>): Promise<readonly string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
-  const found = entries.map(async (entry) => {
+  const nestedFiles = entries.map(async (entry) => {
     const path = join(folder, entry.name);
     if (!entry.isDirectory()) return [path];
-    return without.has(path) ? [] : listFilesRecursively(path, without);
+    return skippedFolders.has(path) ? [] : listFilesRecursively(path, skippedFolders);
   });
-  return (await Promise.all(found)).flat();
+  return (await Promise.all(nestedFiles)).flat();
 }
 
 interface StopResult {
@@ -96,54 +96,55 @@ interface StopResult {
 
 /**
  * Stops the cluster kept in `folder`, and deletes its custodians' GnuPG homes and the files that the rehearsal created.
- * The folder itself is removed if it is then empty and does not contain `standing`.
+ * The folder itself is removed if it is then empty and does not contain `callerCwd`.
  * A process is stopped only if it runs with this cluster's configuration file and working directory, so a reused
  * process id is safe.
- * @param standing the working directory of the caller's shell, which is kept.
+ * @param callerCwd the working directory of the caller's shell, which is kept.
  * @throws QuorateError `file-missing` or `file-invalid` if no cluster was kept there, or it was moved; `program-failed`
  * if a server does not exit, or processes cannot be listed. Nothing is deleted in these cases.
  */
 export async function stopRunningRehearsal(
   folder: string,
   run: SubprocessRunner,
-  standing?: string,
+  callerCwd?: string,
 ): Promise<StopResult> {
-  const place = await realpath(folder).catch((error: unknown) => {
+  const realFolder = await realpath(folder).catch((error: unknown) => {
     throw toFileError(folder, error);
   });
-  const cluster = await readStateFile(place);
+  const cluster = await readStateFile(realFolder);
   const servers = listServers(cluster);
   const stopped = servers.filter((server) => findProcesses(server).length > 0).map(({ name }) => name);
   await Promise.all(servers.map(stopServer));
-  for (const home of cluster.gnupgHomes) if (isRehearsalGnupgHome(home, place)) await removeGnupgHome(home, run);
-  const own = listOwnedFolders(cluster);
-  for (const path of own) if (path.startsWith(`${place}/`)) await rm(path, { recursive: true, force: true });
-  const made = new Set([STATE_FILE, ...cluster.made]);
-  const names = (await listFilesRecursively(place, own)).map((path) => relative(place, path));
+  for (const home of cluster.gnupgHomes) if (isRehearsalGnupgHome(home, realFolder)) await removeGnupgHome(home, run);
+  const ownedFolders = listOwnedFolders(cluster);
+  for (const path of ownedFolders)
+    if (path.startsWith(`${realFolder}/`)) await rm(path, { recursive: true, force: true });
+  const createdFiles = new Set([STATE_FILE, ...cluster.made]);
+  const names = (await listFilesRecursively(realFolder, ownedFolders)).map((path) => relative(realFolder, path));
   await removeFilesAndEmptyFolders(
-    place,
-    names.filter((name) => made.has(name)),
-    standing,
+    realFolder,
+    names.filter((name) => createdFiles.has(name)),
+    callerCwd,
   );
-  return { stopped, left: names.filter((name) => !made.has(name)).sort() };
+  return { stopped, left: names.filter((name) => !createdFiles.has(name)).sort() };
 }
 
-/** Deletes the named files, then every empty folder including `folder` itself, except `standing` and its parents. */
+/** Deletes the named files, then every empty folder including `folder` itself, except `callerCwd` and its parents. */
 export async function removeFilesAndEmptyFolders(
   folder: string,
   names: readonly string[],
-  standing?: string,
+  callerCwd?: string,
 ): Promise<void> {
   for (const name of names) await rm(join(folder, name), { force: true });
-  await removeEmptyFolders(await realpath(folder), standing);
+  await removeEmptyFolders(await realpath(folder), callerCwd);
 }
 
-async function removeEmptyFolders(folder: string, standing = ''): Promise<void> {
+async function removeEmptyFolders(folder: string, callerCwd = ''): Promise<void> {
   for (const entry of await readdir(folder, { withFileTypes: true })) {
-    if (entry.isDirectory()) await removeEmptyFolders(join(folder, entry.name), standing);
+    if (entry.isDirectory()) await removeEmptyFolders(join(folder, entry.name), callerCwd);
   }
   // `rmdir` fails on a non-empty folder, which is kept.
-  if (!`${standing}/`.startsWith(`${folder}/`)) await rmdir(folder).catch(() => undefined);
+  if (!`${callerCwd}/`.startsWith(`${folder}/`)) await rmdir(folder).catch(() => undefined);
 }
 
 async function readStateFile(folder: string): Promise<KeptCluster> {
@@ -169,7 +170,7 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   }));
   if (postgres === undefined) return servers;
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
-  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresMarkerArgument(postgres) }];
+  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresProcessTag(postgres) }];
 }
 
 function findProcesses({ argument, folder }: KeptServer): readonly number[] {

@@ -7,7 +7,7 @@ const { signal, refusal, takeSignals } = hardenProcess(process);
 let hasWriteFailed = false;
 
 /** Returns a getter that opens the stream on first use, because opening is slow, and caches it. */
-function openLazily(open: () => NodeJS.WriteStream, failed: (error: Error) => void): () => NodeJS.WriteStream {
+function openLazily(open: () => NodeJS.WriteStream, onError: (error: Error) => void): () => NodeJS.WriteStream {
   let stream: NodeJS.WriteStream | undefined;
   // The reader may exit early (`quorate help | head`). The remaining output is then discarded silently.
   return () =>
@@ -15,7 +15,7 @@ function openLazily(open: () => NodeJS.WriteStream, failed: (error: Error) => vo
       if (error.code === 'EPIPE' || hasWriteFailed) return;
       hasWriteFailed = true;
       process.exitCode ||= 1;
-      failed(error);
+      onError(error);
     }));
 }
 

@@ -55,18 +55,18 @@ export class RehearsalRunner {
   readonly #options: RehearsalRunnerOptions;
   readonly #cluster: ThrowawayCluster;
   readonly #peers: readonly Peer[];
-  readonly #everybody: readonly SimulatedCustodian[];
+  readonly #participants: readonly SimulatedCustodian[];
 
   constructor(
     options: RehearsalRunnerOptions,
     cluster: ThrowawayCluster,
     peers: readonly Peer[],
-    everybody: readonly SimulatedCustodian[],
+    participants: readonly SimulatedCustodian[],
   ) {
     this.#options = options;
     this.#cluster = cluster;
     this.#peers = peers;
-    this.#everybody = everybody;
+    this.#participants = participants;
   }
 
   async login(peer: Peer): Promise<PeerSession> {
@@ -88,9 +88,9 @@ export class RehearsalRunner {
     const loaded = await loadCeremonyScript(text, 'the script of the rehearsal');
     const scriptFile = `${loaded.kind.name}.yaml`;
     await writeFile(join(directory, scriptFile), text, { flag: 'wx', mode: 0o600 });
-    const everybody = this.#everybody;
+    const everybody = this.#participants;
     const issued: CustodianWithShareFile[] = [];
-    const people =
+    const interaction =
       (isPreparation ? undefined : play?.(new Map(everybody.map(({ name, gnupgHome }) => [name, gnupgHome])))) ??
       createSimulatedParticipants({
         ...this.#options,
@@ -101,12 +101,12 @@ export class RehearsalRunner {
       });
     const prove: ParticipantInteraction['prove'] = (share) => {
       issued.push({ name: share.holder, shareFile: resolve(this.records.at(-1) ?? directory, share.file) });
-      return people.prove(share);
+      return interaction.prove(share);
     };
-    const setting: CeremonyEnvironment = {
+    const environment: CeremonyEnvironment = {
       ...this.#options,
       cluster: { name: REHEARSAL_CLUSTER, peers: this.#peers },
-      people: withSimulatedOperator({ ...people, prove }, this.#cluster, stanzas),
+      people: withSimulatedOperator({ ...interaction, prove }, this.#cluster, stanzas),
       scriptFolder: directory,
       login: (peer) => this.login(peer),
       temporaryServers: createTemporaryServers({
@@ -120,11 +120,11 @@ export class RehearsalRunner {
         say(`  ${number}/${steps}  ${step.title}`);
       },
     };
-    const onFolder = (made: string): void => {
-      this.records.push(made);
+    const onFolder = (recordFolder: string): void => {
+      this.records.push(recordFolder);
     };
     const records = join(directory, 'records');
-    const { folder } = await startCeremony(loaded, setting, { records, scriptFile, rehearsal: true, onFolder });
+    const { folder } = await startCeremony(loaded, environment, { records, scriptFile, rehearsal: true, onFolder });
     if (issued.length > 0) this.holders = issued;
     if (existsSync(join(folder, ROSTER_FILE))) this.roster = join(folder, ROSTER_FILE);
     return folder;

@@ -28,11 +28,11 @@ export const DEFAULT_ADMINISTRATOR_NAME = 'Administrator';
  * Loads the script to rehearse, or the init template if none is given.
  * @throws QuorateError as `loadCeremonyScript`.
  */
-export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): Promise<RehearsalPlan> {
+export async function loadRehearsalPlan(scriptFile: CeremonyScriptFile | undefined): Promise<RehearsalPlan> {
   const template = await readCeremonyTemplate('init');
   const init = (await loadCeremonyScript(template.text, template.file)).script as InitScript;
-  if (given === undefined) return { init, isOwnInit: false };
-  const { namespace, ...script } = (await loadCeremonyScript(given.text, given.file)).script;
+  if (scriptFile === undefined) return { init, isOwnInit: false };
+  const { namespace, ...script } = (await loadCeremonyScript(scriptFile.text, scriptFile.file)).script;
   if (script.ceremony === 'restore-share') {
     throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
       hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores nothing, or try quorate rehearse --scenario wallet.',
@@ -40,13 +40,13 @@ export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): 
   }
   if (script.ceremony !== 'init')
     return { init: { ...init, people: [] }, isOwnInit: false, ceremony: script, namespace };
-  const own = script as InitScript;
-  if (namespace === undefined) return { init: own, isOwnInit: true };
+  const userInit = script as InitScript;
+  if (namespace === undefined) return { init: userInit, isOwnInit: true };
   // A namespace's init script has no ceremony credentials or audit device, as these belong to its cluster.
-  const paths = new Set(own['first-writes'].map(({ path }) => path));
-  const writes = [...init['first-writes'].filter(({ path }) => !paths.has(path)), ...own['first-writes']];
+  const paths = new Set(userInit['first-writes'].map(({ path }) => path));
+  const writes = [...init['first-writes'].filter(({ path }) => !paths.has(path)), ...userInit['first-writes']];
   return {
-    init: { ...own, 'first-writes': writes, 'ceremony-login': init['ceremony-login'], 'remote-custodians': true },
+    init: { ...userInit, 'first-writes': writes, 'ceremony-login': init['ceremony-login'], 'remote-custodians': true },
     isOwnInit: false,
     namespace,
   };

@@ -33,10 +33,10 @@ export interface SoftHsmSeal {
   takeAway(label: string): Promise<void>;
   putBack(label: string): Promise<void>;
   /**
-   * Creates the token `by` with the same key label.
-   * @returns `configuration` with `by` in place of `label`.
+   * Creates the token `newLabel` with the same key label.
+   * @returns `configuration` with `newLabel` in place of `label`.
    */
-  replace(label: string, by: string, configuration: string): Promise<string>;
+  replace(label: string, newLabel: string, configuration: string): Promise<string>;
 }
 
 /**
@@ -47,37 +47,37 @@ export interface SoftHsmSeal {
 export async function createSoftHsmSeal(
   kind: 'pkcs11' | '2-of-3',
   folder: string,
-  parts: SealDependencies,
+  dependencies: SealDependencies,
 ): Promise<SoftHsmSeal> {
-  const [tokens, away, plugins] = [join(folder, 'tokens'), join(folder, 'away'), join(folder, 'plugins')];
-  for (const one of [folder, tokens, away]) await mkdir(one, { mode: 0o700 });
+  const [tokens, removedTokens, plugins] = [join(folder, 'tokens'), join(folder, 'away'), join(folder, 'plugins')];
+  for (const one of [folder, tokens, removedTokens]) await mkdir(one, { mode: 0o700 });
   await mkdir(plugins, { mode: 0o755 });
-  const conf = join(folder, 'softhsm2.conf');
-  await writeFile(conf, `directories.tokendir = ${tokens}\nobjectstore.backend = file\nlog.level = ERROR\n`);
-  const environment = { SOFTHSM2_CONF: conf };
+  const configFile = join(folder, 'softhsm2.conf');
+  await writeFile(configFile, `directories.tokendir = ${tokens}\nobjectstore.backend = file\nlog.level = ERROR\n`);
+  const environment = { SOFTHSM2_CONF: configFile };
   const labels = kind === 'pkcs11' ? ['hsm-a'] : ['hsm-a', 'hsm-b', 'hsm-c'];
   /** SoftHSM's folder of each token. */
   const folders = new Map<string, string>();
-  const make = async (...wanted: readonly string[]): Promise<void> => {
-    const library = await parts.open(parts.module, { env: environment });
+  const createTokens = async (...newLabels: readonly string[]): Promise<void> => {
+    const library = await dependencies.open(dependencies.module, { env: environment });
     try {
-      for (const label of wanted) {
-        const before = new Set(await readdir(tokens));
+      for (const label of newLabels) {
+        const existingFolders = new Set(await readdir(tokens));
         await createToken(library, label, pinFile(folder, label));
-        folders.set(label, (await readdir(tokens)).find((name) => !before.has(name)) ?? '');
+        folders.set(label, (await readdir(tokens)).find((name) => !existingFolders.has(name)) ?? '');
       }
     } finally {
       library.close();
     }
   };
-  await make(...labels);
+  await createTokens(...labels);
   const move = (label: string, from: string, to: string): Promise<void> => {
     const name = folders.get(label) ?? '';
     return rename(join(from, name), join(to, name));
   };
   const prefix = (index: number): string => (labels.length === 1 ? '' : `token${index + 1}_`);
   const settings = [
-    ['lib', parts.module],
+    ['lib', dependencies.module],
     ['key_label', KEY_LABEL],
     // With one token missing the servers still write, and report the seal as degraded.
     ...(labels.length === 1
@@ -93,28 +93,29 @@ export async function createSoftHsmSeal(
   ];
   const lines = settings.map(([key = '', value]) => `  ${key} = ${JSON.stringify(value)}`);
   return {
-    seal: [...(await parts.install(plugins)), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n'),
+    seal: [...(await dependencies.install(plugins)), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n'),
     environment,
     labels,
-    takeAway: (label) => move(label, tokens, away),
-    putBack: (label) => move(label, away, tokens),
-    replace: async (label, by, configuration) => {
-      await make(by);
+    takeAway: (label) => move(label, tokens, removedTokens),
+    putBack: (label) => move(label, removedTokens, tokens),
+    replace: async (label, newLabel, configuration) => {
+      await createTokens(newLabel);
       return configuration
-        .replaceAll(JSON.stringify(label), JSON.stringify(by))
-        .replaceAll(JSON.stringify(pinFile(folder, label)), JSON.stringify(pinFile(folder, by)));
+        .replaceAll(JSON.stringify(label), JSON.stringify(newLabel))
+        .replaceAll(JSON.stringify(pinFile(folder, label)), JSON.stringify(pinFile(folder, newLabel)));
     },
   };
 }
 
 async function createToken(library: OutOfProcessPkcs11Library, label: string, file: string): Promise<void> {
-  const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
-  if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
-  const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
-  const pin = digits();
-  const pins = { so: Secret.fromText(digits()), user: Secret.fromText(pin) };
+  const freeSlot = (await library.tokens()).find(({ flags }) => !flags.initialised);
+  if (freeSlot === undefined)
+    throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
+  const generatePin = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
+  const pin = generatePin();
+  const pins = { so: Secret.fromText(generatePin()), user: Secret.fromText(pin) };
   try {
-    const token = await library.initialiseToken(free, label, pins);
+    const token = await library.initialiseToken(freeSlot, label, pins);
     await library.withSession(token, { write: true }, async (session) => {
       await session.login(pins.user);
       await session.generateAes({ label: KEY_LABEL, id: Uint8Array.of(1), bits: 256 });
@@ -144,12 +145,12 @@ interface ProgressContext {
  * `cancelled`.
  */
 export async function rehearseAutoUnseal(
-  talk: ProgressContext,
+  context: ProgressContext,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
   seal: SoftHsmSeal | undefined,
 ): Promise<void> {
-  const { say, signal } = talk;
+  const { say, signal } = context;
   const [first, second, last] = seal?.labels ?? [];
   if (seal === undefined || first === undefined || second === undefined || last === undefined) {
     say(`Restarting every peer: the ${seal === undefined ? 'key service' : 'HSM'} unseals them, without key shares`);
@@ -162,30 +163,30 @@ export async function rehearseAutoUnseal(
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
 
-  const fresh = 'hsm-d';
-  say(`Replacing the permanently lost HSM token ${last} with ${fresh} in every configuration`);
+  const replacementLabel = 'hsm-d';
+  say(`Replacing the permanently lost HSM token ${last} with ${replacementLabel} in every configuration`);
   const files = cluster.peers.map(({ folder }) => join(folder, PEER_FILES.config));
   const [configuration = ''] = await Promise.all(files.map((file) => readFile(file, 'utf8')));
-  const changed = await seal.replace(last, fresh, configuration);
-  const [from, to] = [extractSealStanza(configuration), extractSealStanza(changed)];
+  const newConfiguration = await seal.replace(last, replacementLabel, configuration);
+  const [oldStanza, newStanza] = [extractSealStanza(configuration), extractSealStanza(newConfiguration)];
   for (const file of files)
     await writeFile(
       file,
-      (await readFile(file, 'utf8')).replace(from, () => to),
+      (await readFile(file, 'utf8')).replace(oldStanza, () => newStanza),
     );
-  const before = await readPeerLogs(cluster);
+  const logsBeforeRestart = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
-  await waitForReencryption(talk, cluster, peers, before);
+  await waitForReencryption(context, cluster, peers, logsBeforeRestart);
 
-  say(`Restarting every peer with only ${fresh}: one HSM token is not enough, so they stay sealed`);
+  say(`Restarting every peer with only ${replacementLabel}: one HSM token is not enough, so they stay sealed`);
   await seal.takeAway(first);
   await seal.takeAway(second);
-  const known = await readPeerLogs(cluster);
+  const previousLogs = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
   await waitUntil('the peers to report missing HSM tokens', signal, async () =>
     (await readPeerLogs(cluster)).every((log, index) =>
-      log.slice(known[index]?.length).includes('decryption needs 2 of 3'),
+      log.slice(previousLogs[index]?.length).includes('decryption needs 2 of 3'),
     ),
   );
   for (const peer of peers) {
@@ -193,7 +194,7 @@ export async function rehearseAutoUnseal(
       throw new QuorateError('sealed', `${peer.name} was unsealed by one HSM token, although two are required`);
     }
   }
-  say(`The HSM token ${second} is back: together with ${fresh} it unseals the peers, without a restart`);
+  say(`The HSM token ${second} is back: together with ${replacementLabel} it unseals the peers, without a restart`);
   await seal.putBack(second);
   await waitUntilAllUnsealed(peers, signal);
   await seal.putBack(first);
@@ -217,11 +218,11 @@ async function waitForReencryption(
   { signal }: ProgressContext,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
-  before: readonly string[],
+  logsBeforeRestart: readonly string[],
 ): Promise<void> {
   await waitUntil('the active node to re-encrypt its stored keys', signal, async () =>
     (await readPeerLogs(cluster)).some((log, index) =>
-      /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(before[index]?.length)),
+      /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(logsBeforeRestart[index]?.length)),
     ),
   );
   // A peer that restarts before it has replicated the change still needs the lost token.
@@ -239,9 +240,9 @@ async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal)
   }
 }
 
-async function waitUntil(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
+async function waitUntil(description: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
   const limits = { timeoutMs: AUTO_UNSEAL_TIMEOUT_MS, intervalMs: 100 };
   if (await pollUntil(condition, (isMet) => isMet || signal.aborted, limits)) return;
   if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
-  throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);
+  throw new QuorateError('sealed', `timed out after three minutes waiting for ${description}`);
 }

@@ -67,8 +67,9 @@ export async function rehearseCeremony(
     );
     stanzas = migrationStanzas(script as MigrateSealScript, keyService);
   }
-  const [first] = stage.holders;
-  if (first !== undefined) say(`The simulated custodians' encrypted shares are in ${dirname(first.shareFile)}`);
+  const [firstCustodian] = stage.holders;
+  if (firstCustodian !== undefined)
+    say(`The simulated custodians' encrypted shares are in ${dirname(firstCustodian.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
   return stage.perform(
     renderRehearsalCeremonyScript(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),

@@ -85,25 +85,33 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalResu
     return seal === 'transit' ? { seal: seals.keyService.stanza('old') } : {};
   };
   let cluster: ThrowawayCluster | undefined;
-  let made: SimulatedCustodians | undefined;
+  let simulatedCustodians: SimulatedCustodians | undefined;
   let kept = false;
   try {
     const restores =
       server.flavour === 'vault' && ['recover', 'restore-snapshot'].includes(agenda.ceremony?.ceremony ?? '');
     cluster = await startThrowawayCluster({ ...server, folder: directory, signal, prepare, restores });
     const folder = join(directory, 'people');
-    made = await createSimulatedCustodians({ folder, names: listParticipantNames(agenda), run: programs.run, signal });
-    const rehearsal = await runOnCluster(options, cluster, made.people, seals);
+    simulatedCustodians = await createSimulatedCustodians({
+      folder,
+      names: listParticipantNames(agenda),
+      run: programs.run,
+      signal,
+    });
+    const rehearsal = await runOnCluster(options, cluster, simulatedCustodians.people, seals);
     if (!options.keep) return rehearsal;
     await preparePractice(rehearsal, agenda.init['ceremony-login']);
-    await copyPublicKeys(directory, made.people);
-    await made.keep();
-    await cluster.keep({ gnupgHomes: made.gnupgHomes, ...omitUndefined({ beside: seals.keyService?.cluster }) });
+    await copyPublicKeys(directory, simulatedCustodians.people);
+    await simulatedCustodians.keep();
+    await cluster.keep({
+      gnupgHomes: simulatedCustodians.gnupgHomes,
+      ...omitUndefined({ beside: seals.keyService?.cluster }),
+    });
     kept = true;
     return { ...rehearsal, kept };
   } finally {
     if (!kept || signal.aborted) {
-      await made?.leave();
+      await simulatedCustodians?.leave();
       for (const one of [cluster, seals.keyService?.cluster]) await one?.discard();
     }
   }
@@ -145,7 +153,7 @@ async function runOnCluster(
     if (options.keep) await waitForActivePeer({ cluster: { name: 'rehearsal', peers }, signal }, hasUnsealedStandby);
     say("Signing the ceremony record with every participant's key, and verifying it");
     const allowedSigners = join(directory, 'allowed_signers');
-    const signing = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };
+    const signingOptions = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };
     return {
       directory,
       server: server.flavour,
@@ -161,7 +169,7 @@ async function runOnCluster(
       record,
       report: join(record, REPORT_FILE),
       ...omitUndefined({ initRecord: record === initRecord ? undefined : initRecord, unsealRecord }),
-      verified: await signAndVerifyRecords([...new Set([initRecord, record])], signing),
+      verified: await signAndVerifyRecords([...new Set([initRecord, record])], signingOptions),
       kept: false,
     };
   } finally {
@@ -183,10 +191,10 @@ async function preparePractice(
     throw toFileError(copy, error);
   });
   const auth = login === undefined ? undefined : await buildCeremonyAuthSettings(login, initRecord, SECRET_ID_FILE);
-  const more = renderYaml({ roster: ROSTER_FILE, ...omitUndefined({ auth }) });
+  const addedSettings = renderYaml({ roster: ROSTER_FILE, ...omitUndefined({ auth }) });
   const config = join(directory, CLUSTER_CONFIG_FILE);
   // The cluster is the last entry in the generated file, so indented lines are appended to it.
-  await replaceFile(config, `${await readTextFile(config)}${more.replaceAll(/^(?=.)/gm, '    ')}`);
+  await replaceFile(config, `${await readTextFile(config)}${addedSettings.replaceAll(/^(?=.)/gm, '    ')}`);
 }
 
 /** Copies the OpenPGP public keys to the folder in which a ceremony with remote custodians expects them. */

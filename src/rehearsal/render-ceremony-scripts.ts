@@ -50,12 +50,12 @@ function renderRehearsalScript(
 
 /** Redirects each audit device to a file on the peer, so that none writes to the real log or collector. */
 function withLocalAudit<W extends Pick<ApiWrite, 'path'>>(writes: readonly W[], firstFile: string): readonly W[] {
-  const devices = writes.filter((one) => isAuditDevice(one) && 'data' in one);
-  return writes.map((one) => {
-    const index = devices.indexOf(one);
-    if (index === -1) return one;
+  const devices = writes.filter((write) => isAuditDevice(write) && 'data' in write);
+  return writes.map((write) => {
+    const index = devices.indexOf(write);
+    if (index === -1) return write;
     return {
-      ...one,
+      ...write,
       data: { type: 'file', options: { file_path: index === 0 ? firstFile : `${index}-${firstFile}` } },
     };
   });
@@ -125,31 +125,37 @@ export function renderRehearsalCeremonyScript(
     });
   }
   if (script.ceremony === 'restart') {
-    const real = { 'restart-command': undefined, 'to-version': undefined, 'peers': undefined };
+    const productionFields = { 'restart-command': undefined, 'to-version': undefined, 'peers': undefined };
     // Keep an upgrade's snapshot step, because the script may have manual steps before it.
-    const kept = { kept: 'with the rehearsal', destroyed: 'with the rehearsal' };
+    const snapshotFields = { kept: 'with the rehearsal', destroyed: 'with the rehearsal' };
     const isUpgrade = (script as RestartScript)['to-version'] !== undefined;
     return renderRehearsalScript(script, people, {
-      ...real,
-      snapshot: common.snapshot ?? (isUpgrade ? kept : undefined),
+      ...productionFields,
+      snapshot: common.snapshot ?? (isUpgrade ? snapshotFields : undefined),
     });
   }
   if (script.ceremony === 'verify-snapshot' || script.ceremony === 'restore-snapshot') {
-    const real = ['generation', 'roster', 'server', 'seal-config', 'seal-env', 'peer', 'restart-command'];
+    const productionFields = ['generation', 'roster', 'server', 'seal-config', 'seal-env', 'peer', 'restart-command'];
     return renderRehearsalScript(script, people, {
-      ...Object.fromEntries(real.map((key) => [key, undefined])),
+      ...Object.fromEntries(productionFields.map((key) => [key, undefined])),
       file: savedSnapshot,
     });
   }
   if (script.ceremony === 'migrate-seal') {
-    const { from, to, 'try-seal': ownTrial } = script as MigrateSealScript;
+    const { from, to, 'try-seal': userTrial } = script as MigrateSealScript;
     const [standInFrom, standInTo] = [from, to].map((type) =>
       type === SHAMIR_SEAL_TYPE ? SHAMIR_SEAL_TYPE : 'transit',
     );
     const stanzas = { 'stanza': undefined, 'old-stanza': undefined, 'try-seal': undefined };
     // A transit script without try-seal gets the warning that the real ceremony would give.
-    const tried = to === SHAMIR_SEAL_TYPE || (to === 'transit' && ownTrial === undefined) ? {} : trial;
-    return renderRehearsalScript(script, people, { ...common, ...stanzas, ...tried, from: standInFrom, to: standInTo });
+    const trialFields = to === SHAMIR_SEAL_TYPE || (to === 'transit' && userTrial === undefined) ? {} : trial;
+    return renderRehearsalScript(script, people, {
+      ...common,
+      ...stanzas,
+      ...trialFields,
+      from: standInFrom,
+      to: standInTo,
+    });
   }
   return renderRehearsalScript(script, people, {
     ...common,

@@ -17,18 +17,18 @@ export interface ServerBinary {
 export async function chooseServerBinary(
   { findServer }: Pick<ExternalPrograms, 'findServer'>,
   env: Environment,
-  wanted: ServerProduct | undefined,
-  agenda?: RehearsalPlan,
+  requestedProduct: ServerProduct | undefined,
+  plan?: RehearsalPlan,
 ): Promise<ServerBinary> {
-  if (wanted !== undefined) return { flavour: wanted, binary: await findServer(wanted) };
-  const isForVault = agenda?.init['first-writes'].some(isAuditDevice) === true;
-  for (const flavour of isForVault ? (['vault', 'openbao'] as const) : (['openbao', 'vault'] as const)) {
+  if (requestedProduct !== undefined) return { flavour: requestedProduct, binary: await findServer(requestedProduct) };
+  const prefersVault = plan?.init['first-writes'].some(isAuditDevice) === true;
+  for (const flavour of prefersVault ? (['vault', 'openbao'] as const) : (['openbao', 'vault'] as const)) {
     try {
       return { flavour, binary: await findServer(flavour) };
     } catch (error) {
       // A variable that points to a missing program is an error: do not fall back to the other server.
-      const isNamed = (env[flavour === 'vault' ? 'QUORATE_VAULT' : 'QUORATE_BAO'] ?? '') !== '';
-      if (isNamed || !isQuorateError(error, 'program-missing')) throw error;
+      const isSetInEnvironment = (env[flavour === 'vault' ? 'QUORATE_VAULT' : 'QUORATE_BAO'] ?? '') !== '';
+      if (isSetInEnvironment || !isQuorateError(error, 'program-missing')) throw error;
     }
   }
   throw new QuorateError('program-missing', 'cannot find `bao` or `vault` on PATH', {

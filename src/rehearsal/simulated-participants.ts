@@ -40,9 +40,9 @@ export function createSimulatedParticipants(options: SimulatedParticipantOptions
     say: options.say,
     progress: options.progress,
     async nextShare(request) {
-      const giver = options.givers(request).find(({ name }) => !request.present.includes(name));
-      if (giver === undefined) return null;
-      return { text: await decrypt(giver.name, await readFileWithLimit(giver.shareFile)), who: giver.name };
+      const custodian = options.givers(request).find(({ name }) => !request.present.includes(name));
+      if (custodian === undefined) return null;
+      return { text: await decrypt(custodian.name, await readFileWithLimit(custodian.shareFile)), who: custodian.name };
     },
     refused: (error) => Promise.reject(error),
     async prove({ holder, ciphertext, single }: IssuedShare): Promise<ShareDecryptionConfirmation> {
@@ -58,9 +58,9 @@ export function createSimulatedParticipants(options: SimulatedParticipantOptions
         text.wipe();
       }
     },
-    async decrypt(what, message, fingerprint) {
+    async decrypt(description, message, fingerprint) {
       const person = options.everybody.find((one) => one.fingerprint === fingerprint);
-      if (person === undefined) throw new QuorateError('bug', `no rehearsal participant can decrypt ${what}`);
+      if (person === undefined) throw new QuorateError('bug', `no rehearsal participant can decrypt ${description}`);
       return gpg.decrypt(message, { home: person.gnupgHome, signal });
     },
     newPassword: () => Promise.resolve(Secret.fromText(REHEARSAL_PASSWORD)),

@@ -38,22 +38,28 @@ export async function startTransitSealServer(
     await session.write(writePath('mount', { mount_point: 'transit' }), { type: 'transit' });
     for (const key of ['old', 'new']) await session.write(`transit/keys/${key}`, {});
     await session.write(writePath('writeAclPolicy', { name: 'seal' }), { policy: POLICY });
-    const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['seal'], period: '24h' });
+    const response = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['seal'], period: '24h' });
     session.close();
-    const token = getResponseSection(created, 'auth')['client_token'];
+    const token = getResponseSection(response, 'auth')['client_token'];
     if (typeof token !== 'string')
       throw new QuorateError('server-response', 'the server for the transit seal issued no token');
     const tokenFile = join(cluster.folder, 'seal.token');
     await writeNewFile(tokenFile, token);
-    const stanzaOf = (key: string, more: object = {}): string => {
-      const settings = { address, tls_ca_cert: cluster.caFile, mount_path: 'transit/', key_name: key, ...more };
+    const renderStanza = (key: string, extraSettings: object = {}): string => {
+      const settings = {
+        address,
+        tls_ca_cert: cluster.caFile,
+        mount_path: 'transit/',
+        key_name: key,
+        ...extraSettings,
+      };
       const lines = Object.entries(settings).map(([name, value]) => `  ${name} = ${JSON.stringify(value)}`);
       return ['seal "transit" {', ...lines, '}', ''].join('\n');
     };
     return {
       cluster,
-      stanza: (key, disabled = false) => stanzaOf(key, { token, disabled: String(disabled) }),
-      trial: { 'stanza': stanzaOf('new'), 'try-seal': { 'token-file': tokenFile, 'ca': cluster.caFile } },
+      stanza: (key, disabled = false) => renderStanza(key, { token, disabled: String(disabled) }),
+      trial: { 'stanza': renderStanza('new'), 'try-seal': { 'token-file': tokenFile, 'ca': cluster.caFile } },
     };
   } catch (error) {
     await cluster.stop();

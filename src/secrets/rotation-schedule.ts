@@ -19,23 +19,23 @@ export interface SecretMetadata {
  * @throws QuorateError `server-response`.
  */
 export function parseSecretMetadata(path: string, data: unknown, now: number): SecretMetadata | undefined {
-  const it = new ResponseFieldReader(data);
-  const version = it.count('current_version');
-  it.settle('the server', `the metadata of ${path}`);
+  const reader = new ResponseFieldReader(data);
+  const version = reader.count('current_version');
+  reader.settle('the server', `the metadata of ${path}`);
   if (version === 0) return undefined;
   const { versions, custom_metadata: custom } = data as Readonly<Record<string, unknown>>;
   const current = new ResponseFieldReader(isRecord(versions) ? versions[version] : undefined);
   const written = Date.parse(current.text('created_time'));
-  const deleted = current.textIfAny('deletion_time');
+  const deletionTime = current.textIfAny('deletion_time');
   const isDestroyed = current.flagIfAny('destroyed');
   current.settle('the server', `the metadata of ${path}`);
   // A version with a future deletion time still exists.
-  if (isDestroyed || (deleted !== undefined && !(Date.parse(deleted) > now))) return undefined;
-  const noteOf = (name: string): string | undefined => {
-    const note = isRecord(custom) ? custom[name] : undefined;
-    return typeof note === 'string' && note.trim() !== '' ? note.trim() : undefined;
+  if (isDestroyed || (deletionTime !== undefined && !(Date.parse(deletionTime) > now))) return undefined;
+  const readCustomField = (name: string): string | undefined => {
+    const value = isRecord(custom) ? custom[name] : undefined;
+    return typeof value === 'string' && value.trim() !== '' ? value.trim() : undefined;
   };
-  return { path, owner: noteOf('owner'), rotateEvery: noteOf('rotate-every'), version, written };
+  return { path, owner: readCustomField('owner'), rotateEvery: readCustomField('rotate-every'), version, written };
 }
 
 /** `unclear`: the due date is unknown, because `rotate-every` or the creation time is invalid. */

@@ -48,76 +48,76 @@ interface KvLocation {
  * @throws QuorateError `denied` if the token is no longer valid, `server-error`, `sealed`, or a session's error.
  */
 export async function scanSecretMetadata(
-  asker: VaultRequester,
+  requester: VaultRequester,
   paths: readonly string[],
   options: ScanOptions,
 ): Promise<SecretMetadataScan> {
   const { signal, now, progress } = options;
   const unread: UnreadPath[] = [];
-  const places: KvLocation[] = [];
-  const begin = ({ mount, isVersioned }: KvMount, path: string): void => {
-    if (isVersioned) places.push({ mount, rest: path.slice(mount.length + 1), isNamed: true });
+  const roots: KvLocation[] = [];
+  const addRoot = ({ mount, isVersioned }: KvMount, path: string): void => {
+    if (isVersioned) roots.push({ mount, rest: path.slice(mount.length + 1), isNamed: true });
     else unread.push({ path, why: 'a store of version 1 has no metadata' });
   };
-  const stores = paths.length === 0 ? await listKvMounts(asker, { signal }) : [];
-  for (const store of stores) if (!QUORATE_MOUNTS.has(store.mount)) begin(store, `${store.mount}/`);
+  const kvMounts = paths.length === 0 ? await listKvMounts(requester, { signal }) : [];
+  for (const kvMount of kvMounts) if (!QUORATE_MOUNTS.has(kvMount.mount)) addRoot(kvMount, `${kvMount.mount}/`);
   for (const path of paths) {
     try {
-      begin(await findKvMount(asker, path, { signal }), path);
+      addRoot(await findKvMount(requester, path, { signal }), path);
     } catch (error) {
-      if (!isQuorateError(error, 'denied') || (await isTokenInvalid(asker, signal))) throw error;
+      if (!isQuorateError(error, 'denied') || (await isTokenInvalid(requester, signal))) throw error;
       unread.push({ path, why: 'denied, or there is no such store' });
     }
   }
 
-  const miss = ({ mount, rest }: KvLocation, why: string): void => {
+  const recordUnread = ({ mount, rest }: KvLocation, why: string): void => {
     unread.push({ path: `${mount}/${rest}`, why });
   };
   /** Returns the response's `.data`, or undefined if the path does not exist or could not be read. */
-  const ask = async (place: KvLocation, query: Readonly<Record<string, string>>): Promise<unknown> => {
-    const asked = `${place.mount}/metadata/${place.rest}`;
-    const reply = await asker.request('GET', asked, undefined, { signal, query }).catch((error: unknown) => {
+  const fetchMetadata = async (location: KvLocation, query: Readonly<Record<string, string>>): Promise<unknown> => {
+    const apiPath = `${location.mount}/metadata/${location.rest}`;
+    const response = await requester.request('GET', apiPath, undefined, { signal, query }).catch((error: unknown) => {
       if (isQuorateError(error, 'usage')) return 'its name cannot be used in a request';
       if (isQuorateError(error, 'edge-refused')) return "the edge's clients frontend refuses its path";
       throw error;
     });
-    if (typeof reply === 'string') {
-      miss(place, reply);
-    } else if (reply.status === 200) {
-      return unwrapResponseData(reply.body);
-    } else if (reply.status === 404) {
+    if (typeof response === 'string') {
+      recordUnread(location, response);
+    } else if (response.status === 200) {
+      return unwrapResponseData(response.body);
+    } else if (response.status === 404) {
       // A listed secret may have been deleted since, and a mount may be empty.
-      if (place.isNamed && place.rest !== '') miss(place, 'not there');
-    } else if (reply.status === 403 && !isInvalidTokenResponse(reply)) {
-      miss(place, 'denied');
+      if (location.isNamed && location.rest !== '') recordUnread(location, 'not there');
+    } else if (response.status === 403 && !isInvalidTokenResponse(response)) {
+      recordUnread(location, 'denied');
     } else {
-      throw toResponseError('the server', `GET ${asked}`, reply);
+      throw toResponseError('the server', `GET ${apiPath}`, response);
     }
     return undefined;
   };
   const isFolder = ({ rest }: KvLocation): boolean => rest === '' || rest.endsWith('/');
 
   const entries = new Map<string, KvLocation>();
-  for (let level = places; level.length > 0;) {
-    for (const place of level) if (!isFolder(place)) entries.set(`${place.mount}/${place.rest}`, place);
-    const below = await mapConcurrent(level.filter(isFolder), MAX_CONCURRENT_REQUESTS, async (folder) => {
-      const answer = await ask(folder, { list: 'true' });
-      const names = isRecord(answer) && Array.isArray(answer['keys']) ? answer['keys'].map(String) : [];
+  for (let level = roots; level.length > 0;) {
+    for (const location of level) if (!isFolder(location)) entries.set(`${location.mount}/${location.rest}`, location);
+    const children = await mapConcurrent(level.filter(isFolder), MAX_CONCURRENT_REQUESTS, async (folder) => {
+      const listing = await fetchMetadata(folder, { list: 'true' });
+      const names = isRecord(listing) && Array.isArray(listing['keys']) ? listing['keys'].map(String) : [];
       return names.map((name) => ({ mount: folder.mount, rest: `${folder.rest}${name}`, isNamed: false }));
     });
-    level = below.flat();
+    level = children.flat();
   }
   let count = 0;
-  const read = await mapConcurrent([...entries], MAX_CONCURRENT_REQUESTS, async ([path, place]) => {
-    const data = await ask(place, {});
+  const results = await mapConcurrent([...entries], MAX_CONCURRENT_REQUESTS, async ([path, location]) => {
+    const data = await fetchMetadata(location, {});
     progress((count += 1));
     return data === undefined ? undefined : parseSecretMetadata(path, data, now);
   });
-  const secrets = read.filter((one) => one !== undefined).sort((a, b) => (a.path < b.path ? -1 : 1));
+  const secrets = results.filter((one) => one !== undefined).sort((a, b) => (a.path < b.path ? -1 : 1));
   return { secrets, unread };
 }
 
 /** Reports whether the token is invalid, in which case the server denies every request. */
-async function isTokenInvalid(asker: VaultRequester, signal: AbortSignal): Promise<boolean> {
-  return isInvalidTokenResponse(await asker.request(...apiCall('tokenLookupSelf'), undefined, { signal }));
+async function isTokenInvalid(requester: VaultRequester, signal: AbortSignal): Promise<boolean> {
+  return isInvalidTokenResponse(await requester.request(...apiCall('tokenLookupSelf'), undefined, { signal }));
 }

@@ -10,13 +10,13 @@ type Fields = Readonly<Record<string, unknown>>;
  * Parses the fields that a rotation program printed. Returns undefined unless they form a non-empty JSON object, with
  * no null or empty field (which `jq` prints for a missing one) and no integer that JavaScript would round.
  */
-export function parseSecretFields(printed: Uint8Array): Fields | undefined {
-  const check = (_: string, value: unknown): unknown => {
+export function parseSecretFields(stdout: Uint8Array): Fields | undefined {
+  const rejectUnsafeInteger = (_: string, value: unknown): unknown => {
     if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value)) throw new RangeError();
     return value;
   };
   try {
-    const fields: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(printed), check);
+    const fields: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(stdout), rejectUnsafeInteger);
     if (!isRecord(fields) || Object.keys(fields).length === 0) return undefined;
     return Object.values(fields).some((value) => value === null || value === '') ? undefined : fields;
   } catch {
@@ -58,7 +58,7 @@ const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
 const STORE_TIMEOUT_MS = 60_000;
 
 /**
- * Writes new fields to a secret unless it has changed since `read`. Other fields are kept. After a lost response, reads
+ * Writes new fields to a secret unless it has changed since `original`. Other fields are kept. After a lost response, reads
  * the secret to learn the outcome.
  * @param timeoutMs the time for which an unresponsive server is retried.
  * @returns the version that has the new fields.
@@ -66,47 +66,47 @@ const STORE_TIMEOUT_MS = 60_000;
  * stored: `secret-conflict` if another client wrote, and as `updateKvV2Entry`.
  */
 export async function storeSecretFields(
-  asker: VaultRequester,
-  place: KvV2Location,
-  read: KvV2Entry,
+  requester: VaultRequester,
+  location: KvV2Location,
+  original: KvV2Entry,
   fields: Fields,
   timeoutMs = STORE_TIMEOUT_MS,
 ): Promise<number> {
   /** `isOpen`: a write was sent and its outcome is unknown. `isRefused`: the last request was a rejected write. */
   const writes = { isOpen: false, isRefused: false };
-  const watched: VaultRequester = {
+  const trackingRequester: VaultRequester = {
     async request(method, ...call) {
       writes.isRefused = false;
-      if (method !== 'POST') return asker.request(method, ...call);
-      const before = writes.isOpen;
+      if (method !== 'POST') return requester.request(method, ...call);
+      const wasOpen = writes.isOpen;
       writes.isOpen = true;
-      const reply = await asker.request(method, ...call);
-      writes.isRefused = reply.status >= 400 && reply.status < 500;
-      if (writes.isRefused) writes.isOpen = before;
-      return reply;
+      const response = await requester.request(method, ...call);
+      writes.isRefused = response.status >= 400 && response.status < 500;
+      if (writes.isRefused) writes.isOpen = wasOpen;
+      return response;
     },
   };
-  let stored = 0;
+  let storedVersion = 0;
   const change = (data: unknown, version: number): object | undefined => {
     if (secretMatchesFieldValues(data, fields)) {
-      stored = version;
+      storedVersion = version;
       return undefined;
     }
-    if (version === read.version && isRecord(data)) return { ...data, ...fields };
+    if (version === original.version && isRecord(data)) return { ...data, ...fields };
     // Any of our writes that is still in flight will now fail its check-and-set.
     throw new QuorateError(
       'secret-conflict',
-      `another client changed ${place.mount}/${place.path} during the rotation`,
+      `another client changed ${location.mount}/${location.path} during the rotation`,
     );
   };
   try {
-    await retry(() => updateKvV2Entry(watched, place, change), {
+    await retry(() => updateKvV2Entry(trackingRequester, location, change), {
       timeoutMs,
       firstDelayMs: 1_000,
       maxDelayMs: 2_000,
       retryError: ({ code }) => TRANSIENT_ERROR_CODES.has(code) && !writes.isRefused,
     });
-    return stored;
+    return storedVersion;
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
     if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;

@@ -184,10 +184,10 @@ export function serialiseClusterPolicyExport(value: ClusterPolicyExport): string
 export function parseClusterPolicyExport(content: string, file: string): ClusterPolicyExport {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), exportSchema), content, { abortEarly: true });
   if (result.success) return result.output;
-  const place = v.getDotPath(result.issues[0]);
+  const fieldPath = v.getDotPath(result.issues[0]);
   throw new QuorateError(
     'document-invalid',
-    `${file} is not in the format ${CLUSTER_POLICY_EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
+    `${file} is not in the format ${CLUSTER_POLICY_EXPORT_FORMAT}${fieldPath === null ? '' : ` (at ${fieldPath})`}`,
     {
       hint: 'Create the file with quorate separation export. This file may be incomplete, or from another version.',
     },

@@ -53,84 +53,102 @@ const MAX_PATHS_PER_REQUEST = 200;
  */
 export async function compareCapabilitiesWithServer(
   session: PeerSession,
-  questions: readonly CapabilityQuery[],
+  queries: readonly CapabilityQuery[],
 ): Promise<CapabilityComparison> {
   const { flavour } = await session.peer.sealStatus();
   const loaded = new Map<string, Promise<string>>();
   const namespaces = new Map<string, Promise<void>>();
   const clusters = new Map<ClusterAccessModel, string>();
-  for (const { world } of questions) if (!clusters.has(world)) clusters.set(world, `c${clusters.size}`);
+  for (const { world } of queries) if (!clusters.has(world)) clusters.set(world, `c${clusters.size}`);
 
-  const enter = async (path: string): Promise<PeerSession> => {
+  const ensureNamespace = async (path: string): Promise<PeerSession> => {
     const parts = path.split('/').filter((part) => part !== '');
     for (const [index, part] of parts.entries()) {
       const parent = parts.slice(0, index).join('/');
-      const own = `${parent}/${part}`;
-      const made =
-        namespaces.get(own) ??
+      const fullPath = `${parent}/${part}`;
+      const created =
+        namespaces.get(fullPath) ??
         postOrThrow(session.inNamespace(parent), writePath('createNamespace', { name: part }), {}).then(
           () => undefined,
         );
-      namespaces.set(own, made);
-      await made;
+      namespaces.set(fullPath, created);
+      await created;
     }
     return session.inNamespace(parts.join('/'));
   };
 
-  const load = (home: PeerSession, where: string, name: string, text: () => string): Promise<string> => {
-    const known = loaded.get(`${where} ${name}`);
-    if (known !== undefined) return known;
-    const made = postOrThrow(home, writePath('writeAclPolicy', { name }), { policy: text() }).then(() => name);
-    loaded.set(`${where} ${name}`, made);
-    return made;
+  const load = (
+    namespaceSession: PeerSession,
+    namespace: string,
+    name: string,
+    text: () => string,
+  ): Promise<string> => {
+    const existing = loaded.get(`${namespace} ${name}`);
+    if (existing !== undefined) return existing;
+    const created = postOrThrow(namespaceSession, writePath('writeAclPolicy', { name }), { policy: text() }).then(
+      () => name,
+    );
+    loaded.set(`${namespace} ${name}`, created);
+    return created;
   };
 
-  const ask = async (question: CapabilityQuery): Promise<CapabilityMismatch[]> => {
-    const { world, credential } = question;
+  const compareQuery = async (query: CapabilityQuery): Promise<CapabilityMismatch[]> => {
+    const { world, credential } = query;
     const keys = [...new Set([...credential.token, ...credential.identity])].filter((key) => world.policies.has(key));
-    const places = new Set(keys.map(getPolicyNamespace));
+    const policyNamespaces = new Set(keys.map(getPolicyNamespace));
     // A token has only policies of its own namespace, so policies from several namespaces are queried in the root.
-    const place = places.size === 1 ? ([...places][0] ?? '') : '';
-    const home = await enter(place);
+    const queryNamespace = policyNamespaces.size === 1 ? ([...policyNamespaces][0] ?? '') : '';
+    const namespaceSession = await ensureNamespace(queryNamespace);
     const prefix = clusters.get(world) ?? '';
     // One at a time, because several queries already run concurrently.
     const names = await mapConcurrent(keys, 1, (key) => {
       const rendered =
-        getPolicyNamespace(key) !== place ||
+        getPolicyNamespace(key) !== queryNamespace ||
         world.changed.has(key) ||
         usesEnterpriseCapabilities(world, key) ||
         (isTemplate(world, key) && (credential.entity ?? credential.isFree) !== undefined);
       const holder = createHash('sha256').update(buildTemplateCacheKey(credential)).digest('hex').slice(0, 32);
-      const who = rendered ? `-${holder}` : '';
-      const inner = rendered ? `-${getPolicyNamespace(key).replaceAll('/', '.')}` : '';
+      const holderSuffix = rendered ? `-${holder}` : '';
+      const namespaceSuffix = rendered ? `-${getPolicyNamespace(key).replaceAll('/', '.')}` : '';
       const text = (): string =>
-        rendered ? renderPolicyText(world, key, credential, place) : getExportedPolicyText(world, key);
-      return load(home, place, `${prefix}-${getPolicyName(key)}${inner}${who}`.toLowerCase(), text);
+        rendered ? renderPolicyText(world, key, credential, queryNamespace) : getExportedPolicyText(world, key);
+      return load(
+        namespaceSession,
+        queryNamespace,
+        `${prefix}-${getPolicyName(key)}${namespaceSuffix}${holderSuffix}`.toLowerCase(),
+        text,
+      );
     });
     if (names.length === 0) return [];
     const createPath = writePath('tokenCreate');
-    const made = await postOrThrow(home, createPath, { policies: names, no_default_policy: true, type: 'batch' });
-    const token = parseAuthResponse(made)?.token;
-    const paths = [...question.paths].filter((path) => path.startsWith(place) && path.length > place.length);
+    const created = await postOrThrow(namespaceSession, createPath, {
+      policies: names,
+      no_default_policy: true,
+      type: 'batch',
+    });
+    const token = parseAuthResponse(created)?.token;
+    const paths = [...query.paths].filter(
+      (path) => path.startsWith(queryNamespace) && path.length > queryNamespace.length,
+    );
     const acl = new Acl(
       renderTokenPolicyRules(world, credential).flatMap(({ rules }) => rules.filter((one) => one !== undefined)),
     );
-    const found: CapabilityMismatch[] = [];
+    const mismatches: CapabilityMismatch[] = [];
     for (let from = 0; from < paths.length; from += MAX_PATHS_PER_REQUEST) {
-      const some = paths.slice(from, from + MAX_PATHS_PER_REQUEST);
-      const body = { token, paths: some.map((path) => path.slice(place.length)) };
-      const data = getResponseData({ body: await postOrThrow(home, writePath('capabilities'), body) });
-      for (const path of some) {
-        const theirs = getStringListField(data, path.slice(place.length)).sort();
+      const batch = paths.slice(from, from + MAX_PATHS_PER_REQUEST);
+      const body = { token, paths: batch.map((path) => path.slice(queryNamespace.length)) };
+      const data = getResponseData({ body: await postOrThrow(namespaceSession, writePath('capabilities'), body) });
+      for (const path of batch) {
+        const theirs = getStringListField(data, path.slice(queryNamespace.length)).sort();
         const ours = withoutEnterprise(listCapabilityNames(acl.forListing(path, flavour)));
         if (theirs.join() === ours.join()) continue;
-        found.push({ cluster: world.export.cluster, policies: keys.map(getPolicyName), path, ours, theirs });
+        mismatches.push({ cluster: world.export.cluster, policies: keys.map(getPolicyName), path, ours, theirs });
       }
     }
-    return found;
+    return mismatches;
   };
-  const disagreements = (await mapConcurrent(questions, MAX_CONCURRENT_QUERIES, ask)).flat();
-  return { asked: questions.reduce((sum, { paths }) => sum + paths.size, 0), disagreements };
+  const disagreements = (await mapConcurrent(queries, MAX_CONCURRENT_QUERIES, compareQuery)).flat();
+  return { asked: queries.reduce((sum, { paths }) => sum + paths.size, 0), disagreements };
 }
 
 async function postOrThrow(session: PeerSession, path: string, body: object): Promise<unknown> {
@@ -146,37 +164,39 @@ async function postOrThrow(session: PeerSession, path: string, body: object): Pr
 /** Capabilities that the free editions reject. They are excluded from the comparison. */
 const ENTERPRISE_CAPABILITY_BITS = CAPABILITY_BITS.recover | CAPABILITY_BITS.subscribe;
 
-function usesEnterpriseCapabilities(world: ClusterAccessModel, key: NamespacedPolicyName): boolean {
-  return world.policies.get(key)?.rules.some(({ bits }) => (bits & ENTERPRISE_CAPABILITY_BITS) !== 0) === true;
+function usesEnterpriseCapabilities(model: ClusterAccessModel, key: NamespacedPolicyName): boolean {
+  return model.policies.get(key)?.rules.some(({ bits }) => (bits & ENTERPRISE_CAPABILITY_BITS) !== 0) === true;
 }
 
-function withoutEnterprise(words: readonly string[]): readonly string[] {
-  const left = words.filter((word) => word !== 'recover' && word !== 'subscribe');
-  return left.length === 0 ? ['deny'] : left;
+function withoutEnterprise(capabilities: readonly string[]): readonly string[] {
+  const remaining = capabilities.filter((capability) => capability !== 'recover' && capability !== 'subscribe');
+  return remaining.length === 0 ? ['deny'] : remaining;
 }
 
-function isTemplate(world: ClusterAccessModel, key: NamespacedPolicyName): boolean {
-  return world.policies.get(key)?.rules.some(({ path }) => isTemplatedPath(path)) === true;
+function isTemplate(model: ClusterAccessModel, key: NamespacedPolicyName): boolean {
+  return model.policies.get(key)?.rules.some(({ path }) => isTemplatedPath(path)) === true;
 }
 
-function getExportedPolicyText(world: ClusterAccessModel, key: NamespacedPolicyName): string {
-  const own = world.namespace(getPolicyNamespace(key));
-  return own?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
+function getExportedPolicyText(model: ClusterAccessModel, key: NamespacedPolicyName): string {
+  const exported = model.namespace(getPolicyNamespace(key));
+  return exported?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
 }
 
-/** Renders a policy's parsed rules for one holder, with paths relative to the namespace `place`. */
+/** Renders a policy's parsed rules for one holder, with paths relative to the namespace `queryNamespace`. */
 function renderPolicyText(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   key: NamespacedPolicyName,
   credential: SimulatedVaultToken,
-  place: string,
+  queryNamespace: string,
 ): string {
-  const policy = world.policies.get(key);
+  const policy = model.policies.get(key);
   const rules = policy === undefined ? [] : renderPolicyRules(policy, credential).filter((rule) => rule !== undefined);
   const text = rules.map(({ namespace, path, bits }) => {
-    const words = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & ~ENTERPRISE_CAPABILITY_BITS & bit) !== 0);
-    const full = (namespace + path).slice(place.length);
-    return `path ${JSON.stringify(full)} { capabilities = ${JSON.stringify(words.map(([word]) => word))} }`;
+    const capabilities = Object.entries(CAPABILITY_BITS).filter(
+      ([, bit]) => (bits & ~ENTERPRISE_CAPABILITY_BITS & bit) !== 0,
+    );
+    const full = (namespace + path).slice(queryNamespace.length);
+    return `path ${JSON.stringify(full)} { capabilities = ${JSON.stringify(capabilities.map(([capability]) => capability))} }`;
   });
   // A policy must not be empty.
   return text.length === 0 ? 'path "nothing" { capabilities = ["deny"] }' : text.join('\n');
@@ -189,7 +209,7 @@ export function collectCrossCheckQueries({ wallets }: WalletTopology): {
   readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   readonly all: () => readonly CapabilityQuery[];
 } {
-  const questions = new Map<SimulatedVaultToken, { readonly world: ClusterAccessModel; readonly paths: Set<string> }>();
+  const queries = new Map<SimulatedVaultToken, { readonly world: ClusterAccessModel; readonly paths: Set<string> }>();
   const sharesOn = (world: ClusterAccessModel): readonly string[] =>
     wallets.flatMap(({ name, nodes }) =>
       nodes
@@ -200,10 +220,10 @@ export function collectCrossCheckQueries({ wallets }: WalletTopology): {
     );
   return {
     take: (world, { credential, path }) => {
-      const known = questions.get(credential) ?? { world, paths: new Set(sharesOn(world)) };
-      known.paths.add(path);
-      questions.set(credential, known);
+      const existing = queries.get(credential) ?? { world, paths: new Set(sharesOn(world)) };
+      existing.paths.add(path);
+      queries.set(credential, existing);
     },
-    all: () => [...questions].map(([credential, { world, paths }]) => ({ credential, world, paths })),
+    all: () => [...queries].map(([credential, { world, paths }]) => ({ credential, world, paths })),
   };
 }

@@ -7,7 +7,7 @@ import { compilePathPatterns } from './path-pattern.ts';
 export function createAlertExceptionMatcher(
   exceptions: readonly AlertSuppressionRule[],
 ): (finding: WatchFinding) => boolean {
-  const known = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
+  const matchers = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
     const network = from === undefined ? undefined : createCidrMatcher(from);
     const paths = path === undefined ? undefined : compilePathPatterns(path);
     const start = since === undefined ? -Infinity : Date.parse(since);
@@ -23,7 +23,7 @@ export function createAlertExceptionMatcher(
       (who === undefined || finding.who === who) &&
       (network === undefined || network(finding.from ?? ''));
   });
-  return (finding) => known.some((covers) => covers(finding));
+  return (finding) => matchers.some((covers) => covers(finding));
 }
 
 function createCidrMatcher(cidr: string): (address: string) => boolean {

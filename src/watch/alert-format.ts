@@ -52,8 +52,8 @@ const ORDER: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
 /** Formats alerts for 80 columns, most severe first. Each rule is explained once, followed by its findings. */
 export function formatAlertReport(alerts: readonly Alert[], colours: Colours): string[] {
   const groups = Map.groupBy(alerts, ({ finding: { rule, severity } }) => `${rule} ${severity}`);
-  const worst = ([first]: readonly Alert[]): number => ORDER.indexOf(first?.finding.severity ?? 'info');
-  const sorted = [...groups.values()].toSorted((one, other) => worst(one) - worst(other));
+  const severityRank = ([first]: readonly Alert[]): number => ORDER.indexOf(first?.finding.severity ?? 'info');
+  const sorted = [...groups.values()].toSorted((one, other) => severityRank(one) - severityRank(other));
   return sorted.flatMap((group) => [
     ...group.slice(0, 1).flatMap(({ finding }) => formatRuleHeading(finding, colours)),
     ...group.flatMap(formatAlertDetails),
@@ -77,8 +77,8 @@ function formatRuleHeading({ rule, severity, why, next }: WatchFinding, colours:
 function formatAlertDetails({ finding, first, last, count }: Alert): string[] {
   const { who, from, what } = finding;
   const times = count === 1 ? [] : [`${count} times until ${formatUtcTime(last)}`];
-  const whose = who ?? (from === undefined ? [] : 'unauthenticated');
-  const rest = [...times, whose, from === undefined ? [] : `from ${from}`].flat().join(', ');
+  const client = who ?? (from === undefined ? [] : 'unauthenticated');
+  const rest = [...times, client, from === undefined ? [] : `from ${from}`].flat().join(', ');
   return [
     ...wrapWithHangingIndent(`${formatUtcTime(first)}  `, what),
     ...(rest === '' ? [] : wrapWithHangingIndent(' '.repeat(21), rest)),

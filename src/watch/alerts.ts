@@ -12,12 +12,12 @@ export class AlertTracker {
 
   /** @param open the alerts that were open when the state was saved. */
   constructor(open: readonly Alert[] = []) {
-    for (const alert of open) this.#begin(getAlertKey(alert.finding), alert);
+    for (const alert of open) this.#openAlert(getAlertKey(alert.finding), alert);
   }
 
   /** @returns the events to report: a newly opened alert, preceded by its expired predecessor, if any. */
-  report(found: WatchFinding): readonly Alert[] {
-    const finding = this.#bounded(sanitiseFinding(found));
+  report(rawFinding: WatchFinding): readonly Alert[] {
+    const finding = this.#groupOverflow(sanitiseFinding(rawFinding));
     const key = getAlertKey(finding);
     const open = this.#open.get(key);
     const { at } = finding;
@@ -32,23 +32,23 @@ export class AlertTracker {
       return [];
     }
     const alert: Alert = { state: 'opened', finding, first: at, last: at, count: 1 };
-    const ended = open === undefined ? [] : [this.#end(key, open)];
-    this.#begin(key, alert);
-    return [...ended, alert];
+    const resolved = open === undefined ? [] : [this.#closeAlert(key, open)];
+    this.#openAlert(key, alert);
+    return [...resolved, alert];
   }
 
   /** Resolves an alert at a rule's request. Returns undefined if it was not open. */
   resolve(rule: string, subject: string, at: number): Alert | undefined {
     const key = getAlertKey({ rule, subject });
     const open = this.#open.get(key);
-    return open === undefined ? undefined : { ...this.#end(key, open), last: Math.max(open.last, at) };
+    return open === undefined ? undefined : { ...this.#closeAlert(key, open), last: Math.max(open.last, at) };
   }
 
   /** Resolves and returns the alerts whose quiet period has passed. */
   pass(now: number): readonly Alert[] {
     return [...this.#open]
       .filter(([, alert]) => hasAlertExpired(alert, now))
-      .map(([key, alert]) => this.#end(key, alert));
+      .map(([key, alert]) => this.#closeAlert(key, alert));
   }
 
   /** The open alerts, each with its latest finding. */
@@ -56,20 +56,20 @@ export class AlertTracker {
     return [...this.#open.values()];
   }
 
-  #begin(key: string, alert: Alert): void {
+  #openAlert(key: string, alert: Alert): void {
     const { rule } = alert.finding;
     this.#open.set(key, alert);
     this.#counts.set(rule, (this.#counts.get(rule) ?? 0) + 1);
   }
 
-  #end(key: string, alert: Alert): Alert {
+  #closeAlert(key: string, alert: Alert): Alert {
     const { rule } = alert.finding;
     this.#open.delete(key);
     this.#counts.set(rule, (this.#counts.get(rule) ?? 1) - 1);
     return { ...alert, state: 'resolved' };
   }
 
-  #bounded(finding: WatchFinding): WatchFinding {
+  #groupOverflow(finding: WatchFinding): WatchFinding {
     const isFull =
       (this.#counts.get(finding.rule) ?? 0) >= MAX_OPEN_ALERTS_PER_RULE && !this.#open.has(getAlertKey(finding));
     // A flood of warnings must not hide a critical finding.

@@ -29,27 +29,27 @@ export class AuditLogCanary implements WatchRule {
   readonly hearsCanaries = true;
   readonly #peers: readonly Peer[];
   readonly #signal: AbortSignal;
-  readonly #sayUnwatched: (peer: string) => void;
+  readonly #onUnwatched: (peer: string) => void;
   /** Canary requests that are not in any log yet, by path. */
   readonly #pending = new Map<string, { readonly peer: string; readonly sent: number }>();
   /** The peers whose log is followed. */
   readonly #watched = new Set<string>();
-  readonly #heard = new Set<string>();
+  readonly #recentlyLogged = new Set<string>();
   readonly #unwatched = new Set<string>();
-  #due = 0;
+  #nextCanaryAt = 0;
 
-  constructor(peers: readonly Peer[], signal: AbortSignal, sayUnwatched: (peer: string) => void) {
+  constructor(peers: readonly Peer[], signal: AbortSignal, onUnwatched: (peer: string) => void) {
     this.#peers = peers;
     this.#signal = signal;
-    this.#sayUnwatched = sayUnwatched;
+    this.#onUnwatched = onUnwatched;
   }
 
   see({ request }: AuditEntry): void {
-    const sent = this.#pending.get(request.path);
-    if (sent === undefined) return;
+    const canary = this.#pending.get(request.path);
+    if (canary === undefined) return;
     this.#pending.delete(request.path);
-    this.#watched.add(sent.peer);
-    this.#heard.add(sent.peer);
+    this.#watched.add(canary.peer);
+    this.#recentlyLogged.add(canary.peer);
   }
 
   save(): unknown {
@@ -57,13 +57,13 @@ export class AuditLogCanary implements WatchRule {
   }
 
   restore(saved: unknown): void {
-    const read = v.safeParse(v.array(v.string()), saved);
-    if (read.success) for (const peer of read.output) this.#watched.add(peer);
+    const parsed = v.safeParse(v.array(v.string()), saved);
+    if (parsed.success) for (const peer of parsed.output) this.#watched.add(peer);
   }
 
   readonly beside: WatchBackgroundTask = async (watcher, now) => {
-    for (const peer of this.#heard) watcher.resolve(ADVICE.rule, peer, now);
-    this.#heard.clear();
+    for (const peer of this.#recentlyLogged) watcher.resolve(ADVICE.rule, peer, now);
+    this.#recentlyLogged.clear();
     for (const [path, { peer, sent }] of this.#pending) {
       if (now - sent < LOG_ARRIVAL_TIMEOUT_MS) continue;
       this.#pending.delete(path);
@@ -77,11 +77,11 @@ export class AuditLogCanary implements WatchRule {
         });
       } else if (!this.#unwatched.has(peer)) {
         this.#unwatched.add(peer);
-        this.#sayUnwatched(peer);
+        this.#onUnwatched(peer);
       }
     }
-    if (now < this.#due || this.#signal.aborted) return;
-    this.#due = now + CANARY_INTERVAL_MS;
+    if (now < this.#nextCanaryAt || this.#signal.aborted) return;
+    this.#nextCanaryAt = now + CANARY_INTERVAL_MS;
     await Promise.all(this.#peers.map((peer) => this.#send(peer)));
   };
 

@@ -12,17 +12,17 @@ export function findDeletedLogs(logs: readonly string[]): ReadonlyMap<string, st
   const prefixes = logs.map(
     (log) => [log, join(ignoreErrors(() => realpathSync(dirname(log))) ?? '', basename(log))] as const,
   );
-  const found = new Map<string, string>();
+  const deleted = new Map<string, string>();
   const pids = ignoreErrors(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? [];
   for (const folder of pids.map((pid) => `/proc/${pid}/fd`)) {
     for (const link of ignoreErrors(() => readdirSync(folder))?.map((name) => join(folder, name)) ?? []) {
       const target = ignoreErrors(() => readlinkSync(link)) ?? '';
       const [log] = target.endsWith(DELETED) ? (prefixes.find(([, prefix]) => isRotationOf(target, prefix)) ?? []) : [];
       if (log === undefined) continue;
-      if (((ignoreErrors(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) found.set(log, link);
+      if (((ignoreErrors(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) deleted.set(log, link);
     }
   }
-  return found;
+  return deleted;
 }
 
 const isRotationOf = (target: string, log: string): boolean =>

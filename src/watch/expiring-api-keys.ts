@@ -49,40 +49,41 @@ const saved = v.array(v.tuple([v.string(), alertedKeySchema]));
 export class ExpiringApiKeyRule implements WatchRule {
   /** The earliest expiry of any key; undefined before the first check, or if no key expires. */
   next: number | undefined;
-  readonly #look: () => Promise<readonly WatchedApiKey[]>;
+  readonly #listKeys: () => Promise<readonly WatchedApiKey[]>;
   /** The keys with an open alert, by accessor. */
-  readonly #told = new Map<string, AlertedKey>();
-  #due = 0;
+  readonly #alerted = new Map<string, AlertedKey>();
+  #nextCheckAt = 0;
 
-  /** @param look lists all keys on the server. */
-  constructor(look: () => Promise<readonly WatchedApiKey[]>) {
-    this.#look = look;
+  /** @param listKeys lists all keys on the server. */
+  constructor(listKeys: () => Promise<readonly WatchedApiKey[]>) {
+    this.#listKeys = listKeys;
   }
 
   /** Schedules an early check after a key change, so that the alert is resolved without an hour's delay. */
   see(entry: AuditEntry): void {
     const isChange = isWriteRequest(entry) && KEY_CHANGE_PATH.test(entry.request.path);
-    if (isChange && this.#told.size > 0) this.#due = Math.min(this.#due, Date.now() + RECHECK_INTERVAL_MS);
+    if (isChange && this.#alerted.size > 0)
+      this.#nextCheckAt = Math.min(this.#nextCheckAt, Date.now() + RECHECK_INTERVAL_MS);
   }
 
   save(): unknown {
-    return [...this.#told];
+    return [...this.#alerted];
   }
 
-  restore(from: unknown): void {
-    const read = v.safeParse(saved, from);
-    if (read.success) for (const [accessor, one] of read.output) this.#told.set(accessor, one);
+  restore(state: unknown): void {
+    const parsed = v.safeParse(saved, state);
+    if (parsed.success) for (const [accessor, one] of parsed.output) this.#alerted.set(accessor, one);
   }
 
   readonly beside: WatchBackgroundTask = async (watcher, now) => {
-    if (now < this.#due) return;
-    this.#due = now + CHECK_INTERVAL_MS;
+    if (now < this.#nextCheckAt) return;
+    this.#nextCheckAt = now + CHECK_INTERVAL_MS;
     let keys: readonly WatchedApiKey[];
     try {
-      keys = await this.#look();
+      keys = await this.#listKeys();
     } catch (error) {
       rethrowUnlessQuorateError(error);
-      this.#due = now + RECHECK_INTERVAL_MS;
+      this.#nextCheckAt = now + RECHECK_INTERVAL_MS;
       if (isUnavailableError(error)) return;
       watcher.report({
         ...LIST_FAILED_ADVICE,
@@ -96,13 +97,13 @@ export class ExpiringApiKeyRule implements WatchRule {
     watcher.resolve(LIST_FAILED_ADVICE.rule, 'login', now);
     this.next = keys.reduce<number | undefined>((next, { expires }) => Math.min(next ?? expires, expires), undefined);
     for (const { accessor, isDue, role, holder, expires } of keys) {
-      if (isDue) this.#told.set(accessor, { role, expires, ...omitUndefined({ holder }) });
+      if (isDue) this.#alerted.set(accessor, { role, expires, ...omitUndefined({ holder }) });
     }
-    for (const [accessor, one] of this.#told) {
+    for (const [accessor, one] of this.#alerted) {
       if (isOpen(accessor, one, keys, now)) {
         watcher.report(createExpiryFinding(accessor, one, now));
       } else {
-        this.#told.delete(accessor);
+        this.#alerted.delete(accessor);
         watcher.resolve(ADVICE.rule, accessor, now);
       }
     }

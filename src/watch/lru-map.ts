@@ -3,13 +3,13 @@ import type { WatchRule } from './rule.ts';
 
 /** A bounded map that evicts the least recently used entry, so that memory does not grow with the logs. */
 export class LruMap<T> {
-  readonly #most: number;
+  readonly #maxSize: number;
   readonly #schema: v.GenericSchema<unknown, [string, T][]>;
   readonly #values = new Map<string, T>();
 
   /** @param schema validates the values on restore. */
-  constructor(most: number, schema: v.GenericSchema<unknown, T>) {
-    this.#most = most;
+  constructor(maxSize: number, schema: v.GenericSchema<unknown, T>) {
+    this.#maxSize = maxSize;
     this.#schema = v.array(v.tuple([v.string(), schema]));
   }
 
@@ -17,14 +17,14 @@ export class LruMap<T> {
   readonly memory: Required<Pick<WatchRule, 'save' | 'restore'>> = {
     save: () => this.entries,
     restore: (saved) => {
-      const read = v.safeParse(this.#schema, saved);
-      if (read.success) for (const [key, value] of read.output) this.set(key, value);
+      const parsed = v.safeParse(this.#schema, saved);
+      if (parsed.success) for (const [key, value] of parsed.output) this.set(key, value);
     },
   };
 
-  /** Returns the value for `key`, creating it with `make` if it is missing. */
-  get(key: string, make: () => T): T {
-    const value = this.#values.get(key) ?? make();
+  /** Returns the value for `key`, creating it with `create` if it is missing. */
+  get(key: string, create: () => T): T {
+    const value = this.#values.get(key) ?? create();
     this.set(key, value);
     return value;
   }
@@ -41,7 +41,7 @@ export class LruMap<T> {
   set(key: string, value: T): void {
     this.#values.delete(key);
     this.#values.set(key, value);
-    if (this.#values.size <= this.#most) return;
+    if (this.#values.size <= this.#maxSize) return;
     const [oldest] = this.#values.keys();
     if (oldest !== undefined) this.#values.delete(oldest);
   }

@@ -69,9 +69,9 @@ export async function loadCeremonyRecordMatcher(
   warn: (text: string) => void,
 ): Promise<CeremonyRecordMatcher> {
   const ceremonies = new CeremonyRecordMatcher(folder);
-  const unread = await ceremonies.refresh();
-  if (unread !== undefined) {
-    warn(`cannot read ${unread}: that ceremony's requests will raise alerts as if it had no ceremony record`);
+  const unreadablePath = await ceremonies.refresh();
+  if (unreadablePath !== undefined) {
+    warn(`cannot read ${unreadablePath}: that ceremony's requests will raise alerts as if it had no ceremony record`);
   }
   return ceremonies;
 }
@@ -79,7 +79,7 @@ export async function loadCeremonyRecordMatcher(
 /** While logs are followed, defers findings that a ceremony may explain until its record has had time to be written. */
 export class DeferredFindingQueue implements WatchRule {
   readonly #ceremonies: CeremonyRecordMatcher;
-  #held: readonly DeferredFinding[] = [];
+  #deferred: readonly DeferredFinding[] = [];
 
   constructor(ceremonies: CeremonyRecordMatcher) {
     this.#ceremonies = ceremonies;
@@ -88,8 +88,8 @@ export class DeferredFindingQueue implements WatchRule {
   /** Reports whether a finding is suppressed or deferred. */
   readonly takes = (finding: WatchFinding, entry: AuditEntry): boolean => {
     if (this.#ceremonies.explain(finding, entry)) return true;
-    if (!CEREMONY_RULES.has(finding.rule) || this.#held.length >= MAX_DEFERRED_FINDINGS) return false;
-    this.#held = [...this.#held, { finding, entry, since: Date.now() }];
+    if (!CEREMONY_RULES.has(finding.rule) || this.#deferred.length >= MAX_DEFERRED_FINDINGS) return false;
+    this.#deferred = [...this.#deferred, { finding, entry, since: Date.now() }];
     return true;
   };
 
@@ -99,19 +99,19 @@ export class DeferredFindingQueue implements WatchRule {
   }
 
   save(): unknown {
-    return this.#held.map((held) => ({ ...held, entry: redactAuditEntry(held.entry) }));
+    return this.#deferred.map((deferred) => ({ ...deferred, entry: redactAuditEntry(deferred.entry) }));
   }
 
   restore(saved: unknown): void {
-    const read = Array.isArray(saved) ? (saved as readonly DeferredFinding[]) : [];
-    this.#held = read.filter(({ entry }) => isAuditEntry(entry));
+    const findings = Array.isArray(saved) ? (saved as readonly DeferredFinding[]) : [];
+    this.#deferred = findings.filter(({ entry }) => isAuditEntry(entry));
   }
 
   readonly beside: WatchBackgroundTask = async (watcher, now) => {
-    if (this.#held.length === 0) return;
+    if (this.#deferred.length === 0) return;
     await this.#ceremonies.refresh();
-    const due = this.#held.filter(({ since }) => now - since >= RECORD_WAIT_MS);
-    this.#held = this.#held.filter((one) => !due.includes(one));
+    const due = this.#deferred.filter(({ since }) => now - since >= RECORD_WAIT_MS);
+    this.#deferred = this.#deferred.filter((one) => !due.includes(one));
     for (const { finding, entry } of due) if (!this.#ceremonies.explain(finding, entry)) watcher.report(finding);
   };
 }

@@ -15,35 +15,35 @@ const ASK_AFTER_REFUSAL_MS = 300_000;
  */
 export class RekeyPoller {
   readonly #signal: AbortSignal;
-  readonly #sayUnseen: (peer: string) => void;
+  readonly #onUnpollable: (peer: string) => void;
   #leader: PeerStatus | undefined;
-  #last = '';
+  #lastNonce = '';
   #refusal: { readonly peer: string; readonly at: number } | undefined;
 
-  /** @param sayUnseen called once for a Vault 1 that cannot be polled, as behind a proxy that blocks the path. */
-  constructor(signal: AbortSignal, sayUnseen: (peer: string) => void) {
+  /** @param onUnpollable called once for a Vault 1 that cannot be polled, as behind a proxy that blocks the path. */
+  constructor(signal: AbortSignal, onUnpollable: (peer: string) => void) {
     this.#signal = signal;
-    this.#sayUnseen = sayUnseen;
+    this.#onUnpollable = onUnpollable;
   }
 
   /** Selects the peer to poll: the active node, if it runs Vault. */
-  meet(surveys: readonly PeerStatus[]): void {
-    this.#leader = surveys.find(({ state, seal }) => state === 'active' && seal?.flavour === 'vault');
+  meet(statuses: readonly PeerStatus[]): void {
+    this.#leader = statuses.find(({ state, seal }) => state === 'active' && seal?.flavour === 'vault');
   }
 
   readonly beside: WatchBackgroundTask = async (watcher, now) => {
     if (this.#leader === undefined || this.#signal.aborted) return;
     // Only the active node's setting matters.
     if (this.#refusal?.peer === this.#leader.peer.name && now - this.#refusal.at < ASK_AFTER_REFUSAL_MS) return;
-    const nonce = await this.#nonceAt(this.#leader, now);
-    if (nonce === undefined || nonce === this.#last) return;
-    this.#last = nonce;
+    const nonce = await this.#fetchNonce(this.#leader, now);
+    if (nonce === undefined || nonce === this.#lastNonce) return;
+    this.#lastNonce = nonce;
     // Treat the rekey as an audit entry, so that its ceremony's record can explain it in the same way.
     watcher.see({ entry: createRekeyAuditEntry(nonce, new Date(now)), at: now }, { log: this.#leader.peer.name });
   };
 
   /** Returns the nonce of the rekey in progress, if any. */
-  async #nonceAt({ peer, seal }: PeerStatus, now: number): Promise<string | undefined> {
+  async #fetchNonce({ peer, seal }: PeerStatus, now: number): Promise<string | undefined> {
     const call = apiCall(seal?.recoverySeal === true ? 'readRecoveryRekeyStatus' : 'readRekeyStatus');
     const session = peer.session();
     try {
@@ -52,7 +52,7 @@ export class RekeyPoller {
       if (reply.status === 403) {
         // A refusal by Vault 2 itself means that rekeys need a token, and are in the audit log.
         const isAudited = reply.errors.includes('permission denied') && !isVersionOlderThan(seal?.version ?? '', '2.0');
-        if (!isAudited && this.#refusal === undefined) this.#sayUnseen(peer.name);
+        if (!isAudited && this.#refusal === undefined) this.#onUnpollable(peer.name);
         this.#refusal = { peer: peer.name, at: now };
       }
       const { started, nonce } = (reply.status === 200 ? reply.body : {}) as Readonly<Record<string, unknown>>;

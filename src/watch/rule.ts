@@ -41,13 +41,13 @@ export function createFindingFromEntry(
   advice: AlertRuleTemplate,
   entry: AuditEntry,
   at: number,
-  seen: Pick<WatchFinding, 'subject' | 'what'> & Partial<Pick<WatchFinding, 'labels' | 'severity' | 'releasedWhat'>>,
+  details: Pick<WatchFinding, 'subject' | 'what'> & Partial<Pick<WatchFinding, 'labels' | 'severity' | 'releasedWhat'>>,
 ): WatchFinding {
   const who = formatClientName(entry);
   const from = entry.request.remote_address;
   return {
     ...advice,
-    ...seen,
+    ...details,
     at,
     request: {
       operation: entry.request.operation,
@@ -62,8 +62,8 @@ export function createFindingFromEntry(
  * Builds an alert subject from the topic, the client and whether the request was rejected. Without the last, a failed
  * attempt, which any client can make, would hide a successful one.
  */
-export const buildAlertDeduplicationKey = (entry: AuditEntry, about: string): string =>
-  [about, getClientIdentity(entry) ?? '', ...(isRefusedRequest(entry) ? ['refused'] : [])].join(' ');
+export const buildAlertDeduplicationKey = (entry: AuditEntry, topic: string): string =>
+  [topic, getClientIdentity(entry) ?? '', ...(isRefusedRequest(entry) ? ['refused'] : [])].join(' ');
 
 /** Returns a request's full path from the root namespace. */
 export const getNamespacedPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;

@@ -53,79 +53,87 @@ export function createSealStatusMonitor(
   rekeys: Pick<RekeyPoller, 'meet'>,
   ceremonies?: Pick<CeremonyRecordMatcher, 'knows' | 'lastUnseal'>,
 ): WatchBackgroundTask {
-  let due = 0;
+  let nextPollAt = 0;
   /** The start time of each problem, by rule and subject. */
-  const since = new Map<string, number>();
+  const problemStarts = new Map<string, number>();
   /** The sealed peers, each with the nonce of its unseal attempt. */
-  const sealed = new Map<string, string>();
+  const sealedNonces = new Map<string, string>();
   /**
    * When each peer was last seen changing from sealed to unsealed. An earlier ceremony does not explain a later unseal.
    */
-  const unsealed = new Map<string, number>();
+  const lastUnsealAt = new Map<string, number>();
   /**
    * When each peer was last seen unsealed, even if it was never seen sealed: a restart can finish between two polls.
    */
-  const open = new Map<string, number>();
+  const lastSeenUnsealedAt = new Map<string, number>();
   return async (watcher, now) => {
-    if (now < due || signal.aborted) return;
-    due = now + POLL_INTERVAL_MS;
-    const surveys = await fetchPeerStatuses(peers, { timeout: STATUS_TIMEOUT_MS, signal }).catch(() => []);
-    const tell = (advice: AlertRuleTemplate, subject: string, what: string, quiet?: number): void => {
+    if (now < nextPollAt || signal.aborted) return;
+    nextPollAt = now + POLL_INTERVAL_MS;
+    const statuses = await fetchPeerStatuses(peers, { timeout: STATUS_TIMEOUT_MS, signal }).catch(() => []);
+    const report = (advice: AlertRuleTemplate, subject: string, what: string, quiet?: number): void => {
       watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
     };
     /** Reports a problem once it has lasted for the grace period, and resolves it when it ends. */
-    const judge = (advice: AlertRuleTemplate, subject: string, what: string | undefined, grace: number): void => {
+    const trackProblem = (
+      advice: AlertRuleTemplate,
+      subject: string,
+      what: string | undefined,
+      graceMs: number,
+    ): void => {
       const key = `${advice.rule} ${subject}`;
       if (what === undefined) {
-        since.delete(key);
+        problemStarts.delete(key);
         watcher.resolve(advice.rule, subject, now);
         return;
       }
-      const start = since.get(key) ?? now;
-      since.set(key, start);
-      if (now - start < grace || start === Infinity) return;
-      tell(advice, subject, what);
-      since.set(key, Infinity);
+      const start = problemStarts.get(key) ?? now;
+      problemStarts.set(key, start);
+      if (now - start < graceMs || start === Infinity) return;
+      report(advice, subject, what);
+      problemStarts.set(key, Infinity);
     };
-    for (const survey of surveys) {
-      const { peer, state, seal } = survey;
+    for (const status of statuses) {
+      const { peer, state, seal } = status;
       const { name } = peer;
-      judge(
+      trackProblem(
         UNREACHABLE,
         name,
-        state === 'unreachable' ? `${name}: ${describePeerState(survey)}` : undefined,
+        state === 'unreachable' ? `${name}: ${describePeerState(status)}` : undefined,
         OUTAGE_GRACE_MS,
       );
       if (state === 'unreachable') continue;
-      judge(SEALED, name, state === 'sealed' ? `${name} is sealed` : undefined, 0);
+      trackProblem(SEALED, name, state === 'sealed' ? `${name} is sealed` : undefined, 0);
       if (state === 'sealed') {
-        sealed.set(name, seal?.nonce === undefined || seal.nonce === '' ? (sealed.get(name) ?? '') : seal.nonce);
-      } else if (sealed.has(name)) {
-        const nonce = sealed.get(name) ?? '';
-        sealed.delete(name);
+        sealedNonces.set(
+          name,
+          seal?.nonce === undefined || seal.nonce === '' ? (sealedNonces.get(name) ?? '') : seal.nonce,
+        );
+      } else if (sealedNonces.has(name)) {
+        const nonce = sealedNonces.get(name) ?? '';
+        sealedNonces.delete(name);
         // If all shares are submitted at once, the unseal finishes before a poll sees its nonce, so it is matched to a
         // ceremony by time. Only Shamir seals raise an alert: a server with auto-unseal unseals itself.
         const earliest = Math.max(
-          unsealed.get(name) ?? 0,
-          (open.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,
+          lastUnsealAt.get(name) ?? 0,
+          (lastSeenUnsealedAt.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,
           now - RECENT_UNSEAL_MS,
         );
-        unsealed.set(name, now);
-        const isKnown =
+        lastUnsealAt.set(name, now);
+        const isRecorded =
           ceremonies !== undefined &&
           (nonce === '' ? (await ceremonies.lastUnseal(name)) > earliest : await ceremonies.knows(nonce));
-        if (seal?.type === 'shamir' && !isKnown) {
-          tell(UNSEALED, name, `${name} was unsealed`, 3600);
+        if (seal?.type === 'shamir' && !isRecorded) {
+          report(UNSEALED, name, `${name} was unsealed`, 3600);
         }
       }
-      if (isPeerUnsealed(survey)) open.set(name, now);
+      if (isPeerUnsealed(status)) lastSeenUnsealedAt.set(name, now);
     }
-    rekeys.meet(surveys);
-    if (surveys.length > 0)
-      judge(
+    rekeys.meet(statuses);
+    if (statuses.length > 0)
+      trackProblem(
         LEADERLESS,
         'cluster',
-        isLeaderless(surveys) ? 'the cluster has no active node' : undefined,
+        isLeaderless(statuses) ? 'the cluster has no active node' : undefined,
         OUTAGE_GRACE_MS,
       );
   };

@@ -53,19 +53,21 @@ export function findAlertExceptionsThatNeverMatch({
   exceptions,
   rules,
 }: Pick<AuditWatchConfig, 'exceptions' | 'rules'>): string[] {
-  const own = rules.map(({ name }) => name);
+  const customRules = rules.map(({ name }) => name);
   return exceptions.flatMap((exception, index) =>
-    findExceptionProblems(exception, own).map((problem) => `exception ${index + 1} (${exception.reason}) ${problem}`),
+    findExceptionProblems(exception, customRules).map(
+      (problem) => `exception ${index + 1} (${exception.reason}) ${problem}`,
+    ),
   );
 }
 
-function findExceptionProblems(exception: AlertSuppressionRule, own: readonly string[]): string[] {
+function findExceptionProblems(exception: AlertSuppressionRule, customRules: readonly string[]): string[] {
   const { rules, path, operation, refused, since, until } = exception;
-  const known = [...BUILT_IN_WATCH_RULES, ...own];
+  const knownRules = [...BUILT_IN_WATCH_RULES, ...customRules];
   const hasRequestField = [path, operation, refused].some((field) => field !== undefined);
   const ruleProblems = rules.flatMap((rule) => {
-    if (!known.includes(rule)) return [`names the unknown rule ${rule}. The rules are: ${known.join(', ')}`];
-    const hasRequest = REQUEST_RULES.includes(rule) || own.includes(rule);
+    if (!knownRules.includes(rule)) return [`names the unknown rule ${rule}. The rules are: ${knownRules.join(', ')}`];
+    const hasRequest = REQUEST_RULES.includes(rule) || customRules.includes(rule);
     return hasRequestField && !hasRequest
       ? [`can never match an alert of the rule ${rule}, whose alerts have no path, operation or result`]
       : [];

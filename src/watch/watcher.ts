@@ -40,51 +40,51 @@ export interface WatcherOptions {
 /** Passes every entry to the rules, and reports each alert once when it opens and once when it is resolved. */
 export class AuditLogWatcher {
   readonly #rules: Readonly<Record<string, WatchRule>>;
-  readonly #all: readonly WatchRule[];
-  readonly #ofCanaries: readonly WatchRule[];
+  readonly #allRules: readonly WatchRule[];
+  readonly #canaryRules: readonly WatchRule[];
   readonly #alerts: AlertTracker;
   readonly #operations = new AuditedKeyOperationTracker();
-  readonly #unanswered = new PendingRequestBuffer((timed, source) => {
+  readonly #pendingRequests = new PendingRequestBuffer((timed, source) => {
     this.#evaluate(timed, source);
   });
   readonly #isExpected: (finding: WatchFinding) => boolean;
   readonly #isRecorded: (finding: WatchFinding, entry: AuditEntry) => boolean;
-  readonly #tell: (alert: Alert) => void;
+  readonly #onAlert: (alert: Alert) => void;
 
   constructor(
     { rules, isExpected = () => false, isRecorded = () => false, tell }: WatcherOptions,
-    memory?: WatcherState,
+    state?: WatcherState,
   ) {
     this.#rules = rules;
-    this.#all = Object.values(rules);
-    this.#ofCanaries = this.#all.filter(({ hearsCanaries = false }) => hearsCanaries);
+    this.#allRules = Object.values(rules);
+    this.#canaryRules = this.#allRules.filter(({ hearsCanaries = false }) => hearsCanaries);
     this.#isExpected = isExpected;
     this.#isRecorded = isRecorded;
-    this.#tell = tell;
-    this.#alerts = new AlertTracker(memory?.alerts);
-    this.#operations.restore(memory?.rules[OPERATIONS_STATE_KEY]);
+    this.#onAlert = tell;
+    this.#alerts = new AlertTracker(state?.alerts);
+    this.#operations.restore(state?.rules[OPERATIONS_STATE_KEY]);
     for (const [name, rule] of Object.entries(rules)) {
-      if (memory?.rules[name] !== undefined) rule.restore?.(memory.rules[name]);
+      if (state?.rules[name] !== undefined) rule.restore?.(state.rules[name]);
     }
-    this.#unanswered.restore(memory?.rules[UNANSWERED_STATE_KEY], Date.now());
+    this.#pendingRequests.restore(state?.rules[UNANSWERED_STATE_KEY], Date.now());
   }
 
   /** @param now the clock by which responses become overdue: that of `pass` while logs are followed. */
   see(timed: AuditEntryWithTimestamp, source: AuditLogSource, now = timed.at): void {
-    this.#unanswered.expire(now);
-    this.#unanswered.add(timed, source, now);
+    this.#pendingRequests.expire(now);
+    this.#pendingRequests.add(timed, source, now);
   }
 
   /** Evaluates the requests that still wait for a response, at the end of the input. */
   finish(): void {
-    this.#unanswered.expire(Infinity);
+    this.#pendingRequests.expire(Infinity);
   }
 
   #evaluate({ entry: logged, at }: AuditEntryWithTimestamp, source: AuditLogSource): void {
     if (isForwardedToActiveNode(logged)) return;
     const entry = this.#withOperationStart(logged, source);
     // quorate's own canary requests must not count as rejected requests.
-    const rules = isCanaryRequest(entry) ? this.#ofCanaries : this.#all;
+    const rules = isCanaryRequest(entry) ? this.#canaryRules : this.#allRules;
     const report = (finding: WatchFinding): void => {
       if (!this.#isRecorded(finding, entry)) this.report(finding);
     };
@@ -99,19 +99,19 @@ export class AuditLogWatcher {
 
   readonly report = (finding: WatchFinding): void => {
     if (this.#isExpected(finding)) return;
-    for (const alert of this.#alerts.report(finding)) this.#tell(alert);
+    for (const alert of this.#alerts.report(finding)) this.#onAlert(alert);
   };
 
   /** Resolves a rule's alert for a subject. */
   resolve(rule: string, subject: string, at: number): void {
     const alert = this.#alerts.resolve(rule, subject, at);
-    if (alert !== undefined) this.#tell(alert);
+    if (alert !== undefined) this.#onAlert(alert);
   }
 
   /** Evaluates overdue requests, and resolves alerts that have been quiet. @param now in milliseconds since 1970. */
   pass(now: number): void {
-    this.#unanswered.expire(now);
-    for (const alert of this.#alerts.pass(now)) this.#tell(alert);
+    this.#pendingRequests.expire(now);
+    for (const alert of this.#alerts.pass(now)) this.#onAlert(alert);
   }
 
   get open(): readonly Alert[] {
@@ -119,12 +119,12 @@ export class AuditLogWatcher {
   }
 
   save(): WatcherState {
-    const remembering: Record<string, Pick<WatchRule, 'save'>> = {
+    const stateful: Record<string, Pick<WatchRule, 'save'>> = {
       ...this.#rules,
       [OPERATIONS_STATE_KEY]: this.#operations,
-      [UNANSWERED_STATE_KEY]: this.#unanswered,
+      [UNANSWERED_STATE_KEY]: this.#pendingRequests,
     };
-    const rules = Object.entries(remembering).map(([name, rule]) => [name, rule.save?.()] as const);
+    const rules = Object.entries(stateful).map(([name, rule]) => [name, rule.save?.()] as const);
     return { alerts: this.#alerts.open, rules: Object.fromEntries(rules.filter(([, saved]) => saved !== undefined)) };
   }
 }

@@ -1,6 +1,6 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import { countOtherSessions, openSessionToDisableUser } from '../../src/database/verify-user-revoked.ts';
+import { countOtherSessions, openDynamicUserSession } from '../../src/database/verify-user-revoked.ts';
 import type { DatabaseCredential } from '../../src/database/lease.ts';
 import type { DatabaseAddress } from '../../src/database/drivers/driver-interface.ts';
 import { databaseConnector } from '../../src/database/drivers/connector.ts';
@@ -25,7 +25,7 @@ describe.each([
     const credential: DatabaseCredential = { username: 'a@b', password: Secret.fromText('pw'), lease };
     const program = await databaseConnector.open(target, 'a@b', credential.password);
     await program.query('SELECT 1');
-    const ownSession = await openSessionToDisableUser(databaseConnector, target, credential);
+    const ownSession = await openDynamicUserSession(databaseConnector, target, credential);
     expect(await countOtherSessions(program, engine)).toBe(1);
     expect(await ownSession.closeLogin()).toBe(true);
     await expect(program.query('SELECT 1')).rejects.toThrow();

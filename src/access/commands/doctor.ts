@@ -46,31 +46,33 @@ export const command = defineCommand({
     },
     { command: 'quorate access doctor build.yaml ci web', text: 'checks only the roles ci and web' },
   ],
-  async run(context, values, [file = '', ...wanted]) {
+  async run(context, values, [file = '', ...roleNames]) {
     const loaded = await loadAccessSetupFile(resolve(context.cwd, file));
     const { signal, output } = context;
-    checkNames(loaded.setup, wanted);
+    checkNames(loaded.setup, roleNames);
     const given = parseTestLoginOptions(values.try ?? [], loaded.setup, context);
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const { flavour } = await session.peer.sealStatus({ signal });
     const { run } = await context.programs();
-    const patients = listRolesUnderTest({ session, loaded, flavour, run, given, signal });
-    const examined: RoleFindings[] = [];
-    for (const { name, path, examine } of patients.filter((one) => wanted.length === 0 || wanted.includes(one.name))) {
+    const rolesUnderTest = listRolesUnderTest({ session, loaded, flavour, run, given, signal });
+    const results: RoleFindings[] = [];
+    for (const { name, path, examine } of rolesUnderTest.filter(
+      (one) => roleNames.length === 0 || roleNames.includes(one.name),
+    )) {
       const findings = await output.progress(`checking ${path}`, examine);
       if (signal.aborted) throw createInterruptedError(findings);
-      examined.push({ role: name, path, findings });
+      results.push({ role: name, path, findings });
     }
-    const isBad = examined.some(({ findings }) => hasErrorFinding(findings));
+    const hasErrors = results.some(({ findings }) => hasErrorFinding(findings));
     const { paint } = output;
-    output.result({ roles: examined.map((role) => ({ ...role, findings: role.findings.map(toFindingJson) })) }, () => [
-      ...examined.flatMap(({ path, findings }) => [paint.strong(path), ...renderFindings(findings, paint), '']),
-      ...examined
+    output.result({ roles: results.map((role) => ({ ...role, findings: role.findings.map(toFindingJson) })) }, () => [
+      ...results.flatMap(({ path, findings }) => [paint.strong(path), ...renderFindings(findings, paint), '']),
+      ...results
         .filter(({ findings }) => hasErrorFinding(findings))
         .map(({ role, path }) => paint.bad(`${role} (${path}) has problems.`)),
-      ...(isBad ? [] : [paint.good('All roles passed the checks.')]),
+      ...(hasErrors ? [] : [paint.good('All roles passed the checks.')]),
     ]);
-    return isBad ? EXIT.unverified : EXIT.done;
+    return hasErrors ? EXIT.unverified : EXIT.done;
   },
 });
 
@@ -107,12 +109,12 @@ function listRolesUnderTest(request: AuthRoleDiagnosticsRequest): readonly RoleU
 /** @throws QuorateError `usage`. */
 function checkNames(
   { roles, certificates, ssh, 'encryption-keys': keys }: AccessSetupFile,
-  wanted: readonly string[],
+  roleNames: readonly string[],
 ): void {
-  const names = [roles, keys, ...[...certificates, ...ssh].map((engine) => engine.roles)].flatMap((some) =>
-    some.map(({ name }) => name),
+  const names = [roles, keys, ...[...certificates, ...ssh].map((engine) => engine.roles)].flatMap((group) =>
+    group.map(({ name }) => name),
   );
-  if (wanted.every((one) => names.includes(one))) return;
+  if (roleNames.every((one) => names.includes(one))) return;
   throw new QuorateError('usage', 'not all of the requested roles are in the setup file', {
     hint: `Choose from: ${[...new Set(names)].join(', ')}.`,
   });
@@ -120,10 +122,11 @@ function checkNames(
 
 /** Builds the error for an interrupted run, naming any test credentials that cleanup failed to revoke. */
 function createInterruptedError(findings: readonly Finding[]): QuorateError {
-  const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
-  if (left.length === 0) return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
-  return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ message }) => message).join('; ')}`, {
-    hint: left
+  const cleanupErrors = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
+  if (cleanupErrors.length === 0)
+    return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
+  return new QuorateError('lease-unrevoked', `interrupted: ${cleanupErrors.map(({ message }) => message).join('; ')}`, {
+    hint: cleanupErrors
       .map(({ fix }) => fix ?? '')
       .join(' ')
       .trim(),

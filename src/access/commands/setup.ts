@@ -69,8 +69,8 @@ export const command = defineCommand({
       try {
         await assertNoUnmanagedRoleChanges(session, setup, changes, signal);
       } catch (error) {
-        const differing = changes.filter(({ state }) => state === 'changed');
-        for (const line of differing.flatMap((one) => renderChange(context, one))) context.output.say(line);
+        const changed = changes.filter(({ state }) => state === 'changed');
+        for (const line of changed.flatMap((one) => renderChange(context, one))) context.output.say(line);
         throw error;
       }
     }
@@ -109,36 +109,38 @@ async function detectServerFeatures(
   server: SealStatus,
 ): Promise<SupportedVaultFeatures> {
   const { signal, output } = context;
-  const live = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as object | null;
-  const checksPolicies = live !== null && 'cas_required' in live;
+  const defaultPolicy = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as
+    | object
+    | null;
+  const checksPolicies = defaultPolicy !== null && 'cas_required' in defaultPolicy;
   if (!checksPolicies && setup['check-and-set'].policies) {
     output.warn(
       'this server does not support check-and-set for policies: any token with write access can overwrite them',
     );
   }
   const { flavour, version } = server;
-  const limited = (method: string): string =>
+  const listRateLimitedRoles = (method: string): string =>
     setup.roles
       .flatMap((one) => (one.method === method && one['logins-per-minute'] !== undefined ? [one.name] : []))
       .join(', ');
   const isCurrentVault = flavour === 'vault' && !isVersionOlderThan(version, ROLE_QUOTAS_SINCE);
-  if (limited('jwt') !== '' && !isCurrentVault) {
+  if (listRateLimitedRoles('jwt') !== '' && !isCurrentVault) {
     throw new QuorateError(
       'document-invalid',
-      `this server supports logins-per-minute only for approle and cert roles, not for ${limited('jwt')}`,
+      `this server supports logins-per-minute only for approle and cert roles, not for ${listRateLimitedRoles('jwt')}`,
       {
         hint: `Remove the setting: a rate limit on a jwt role crashes the request. It works on Vault ${ROLE_QUOTAS_SINCE} or later.`,
       },
     );
   }
   const limitsCertificates = flavour === 'openbao' || isCurrentVault;
-  if (limited('cert') !== '' && !limitsCertificates) {
+  if (listRateLimitedRoles('cert') !== '' && !limitsCertificates) {
     output.warn(
-      `no rate limit set for ${limited('cert')}: Vault before ${ROLE_QUOTAS_SINCE} is not known to enforce one for cert roles`,
+      `no rate limit set for ${listRateLimitedRoles('cert')}: Vault before ${ROLE_QUOTAS_SINCE} is not known to enforce one for cert roles`,
     );
-  } else if (limited('cert') !== '' && flavour === 'vault' && version === '') {
+  } else if (listRateLimitedRoles('cert') !== '' && flavour === 'vault' && version === '') {
     output.warn(
-      `the server hides its version: the rate limit for ${limited('cert')} is known to work only on Vault ${ROLE_QUOTAS_SINCE} or later`,
+      `the server hides its version: the rate limit for ${listRateLimitedRoles('cert')} is known to work only on Vault ${ROLE_QUOTAS_SINCE} or later`,
     );
   }
   return { checksPolicies, limitsCertificates, limitsLifetimes: flavour === 'openbao' };

@@ -38,14 +38,14 @@ export async function checkAuthRole(
   role: AuthRoleDefinition,
 ): Promise<readonly Finding[]> {
   const { session, loaded, flavour, signal } = request;
-  const isOver = (): boolean => signal.aborted;
+  const isAborted = (): boolean => signal.aborted;
   const paths = new Set([
     getAuthRolePath(role),
     endpointPath('readAclPolicy', { name: rolePolicyName(loaded.setup, role.name) }),
   ]);
-  const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
-  const own = buildAuthRoleAndPolicyResources(loaded, abilities).filter(({ path }) => paths.has(path));
-  const setup = await runCheckReportingErrorsAsFindings('setup', async () => {
+  const features = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
+  const own = buildAuthRoleAndPolicyResources(loaded, features).filter(({ path }) => paths.has(path));
+  const setupFindings = await runCheckReportingErrorsAsFindings('setup', async () => {
     const certificates = listCertAuthRolesWithPkiIssuer(loaded.setup).filter(({ name }) => name === role.name);
     for (const one of certificates) {
       const authority = (await readRoleCaCertificate(session, one, signal)) ?? '';
@@ -53,37 +53,40 @@ export async function checkAuthRole(
     }
     return compareWithSetupFile(request, own);
   });
-  if (isOver()) return setup;
-  const findings = [...setup];
+  if (isAborted()) return setupFindings;
+  const findings = [...setupFindings];
 
   let keys: RoleApiKeyClient | undefined;
   let key: IssuedApiKey | undefined;
-  let way = request.given.get(role.name);
-  if (way === undefined && (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))) {
+  let loginMethod = request.given.get(role.name);
+  if (
+    loginMethod === undefined &&
+    (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))
+  ) {
     findings.push(
       ...(await runCheckReportingErrorsAsFindings('issue', async () => {
         keys = await openRole(session, role);
         const { keyTtl } = keys.role;
-        const wanted = {
+        const keyRequest = {
           holder: TEST_KEY_OWNER,
           ttl: Math.min(TEST_CREDENTIAL_TTL_SECONDS, keyTtl === 0 ? TEST_CREDENTIAL_TTL_SECONDS : keyTtl),
           networks: [],
         };
-        key = await keys.issue(() => Promise.resolve(wanted), {});
-        way = createApiKeyTestLogin(keys, key.secret);
+        key = await keys.issue(() => Promise.resolve(keyRequest), {});
+        loginMethod = createApiKeyTestLogin(keys, key.secret);
         return [okFinding('issue', `the server issued key ${key.accessor}`)];
       })),
     );
     if (key === undefined) return findings;
-  } else if (way === undefined) {
-    const what = role.method === 'cert' ? 'a client certificate' : 'a JWT from your CI system';
-    findings.push(warningFinding('login', `not tested: logging in requires ${what}`, 'Provide one with --try.'));
+  } else if (loginMethod === undefined) {
+    const credential = role.method === 'cert' ? 'a client certificate' : 'a JWT from your CI system';
+    findings.push(warningFinding('login', `not tested: logging in requires ${credential}`, 'Provide one with --try.'));
   }
   const tokens = new TestTokenRevoker(session, key?.id ?? randomBytes(8).toString('hex'));
   try {
     let accessor: string | undefined;
-    if (way !== undefined && !isOver()) {
-      const own = way;
+    if (loginMethod !== undefined && !isAborted()) {
+      const own = loginMethod;
       findings.push(
         ...(await runCheckReportingErrorsAsFindings('login', async () => {
           // Servers give the same response for a disallowed network and a missing auth method.
@@ -96,14 +99,14 @@ export async function checkAuthRole(
         })),
       );
     }
-    if (!isOver()) {
+    if (!isAborted()) {
       findings.push(
         ...(await runCheckReportingErrorsAsFindings('rights', async () => {
           accessor ??= await createTestToken(request, role, tokens);
-          const missed = await findInvalidKvPolicyPaths(session, loaded.setup, [role], signal);
+          const invalidPaths = await findInvalidKvPolicyPaths(session, loaded.setup, [role], signal);
           return [
             ...(await compareCapabilities(session, accessor, role.allow)),
-            ...missed.map(({ text, values }) =>
+            ...invalidPaths.map(({ text, values }) =>
               errorFinding(
                 'rights',
                 `the role grants access to ${text}`,
@@ -118,7 +121,7 @@ export async function checkAuthRole(
     key?.secret.wipe();
     findings.push(...(await revokeTestCredentials(keys, key, tokens)));
   }
-  if (keys !== undefined && !isOver()) {
+  if (keys !== undefined && !isAborted()) {
     const own = keys;
     findings.push(...(await runCheckReportingErrorsAsFindings('leftovers', () => findLeftovers(own))));
   }
@@ -179,22 +182,24 @@ async function revokeTestCredentials(
   key: IssuedApiKey | undefined,
   tokens: TestTokenRevoker,
 ): Promise<readonly Finding[]> {
-  const ofKey = await runCheckReportingErrorsAsFindings('end', async () => {
+  const keyErrors = await runCheckReportingErrorsAsFindings('end', async () => {
     if (key !== undefined) await keys?.end(key.accessor);
     return [];
   });
-  const ofTokens = await runCheckReportingErrorsAsFindings('end', async () => {
+  const tokenErrors = await runCheckReportingErrorsAsFindings('end', async () => {
     await tokens.end();
     return [];
   });
-  const left = [...ofKey, ...ofTokens];
-  return left.length > 0 ? left : [okFinding('end', 'all test credentials are revoked, as confirmed by the server')];
+  const errors = [...keyErrors, ...tokenErrors];
+  return errors.length > 0
+    ? errors
+    : [okFinding('end', 'all test credentials are revoked, as confirmed by the server')];
 }
 
 /** Finds test keys left by a killed run, and keys that never expire. */
-async function findLeftovers(role: RoleApiKeyClient): Promise<readonly Finding[]> {
-  const { at } = role;
-  const keys = await role.list();
+async function findLeftovers(client: RoleApiKeyClient): Promise<readonly Finding[]> {
+  const { at } = client;
+  const keys = await client.list();
   const findings = keys.flatMap(({ accessor, holder, expires }) => {
     const fix = `quorate access key revoke ${at.role} ${accessor}`;
     if (expires === undefined)

@@ -24,14 +24,14 @@ const hasPlus = (pattern: string): boolean => pattern.split('/').includes('+');
 /** Reports whether a policy pattern matches a path: `+` matches one segment, and a trailing `*` any suffix. */
 function matchesPolicyPath(pattern: string, path: string): boolean {
   const segments = pattern.replace(/\*$/, '').split('/');
-  const there = path.split('/');
+  const pathSegments = path.split('/');
   const last = segments.length - 1;
   return (
-    (pattern.endsWith('*') ? there.length >= segments.length : there.length === segments.length) &&
+    (pattern.endsWith('*') ? pathSegments.length >= segments.length : pathSegments.length === segments.length) &&
     segments.every((segment, index) => {
       if (segment === '+') return true;
-      const found = there[index] ?? '';
-      return index === last && pattern.endsWith('*') ? found.startsWith(segment) : found === segment;
+      const pathSegment = pathSegments[index] ?? '';
+      return index === last && pattern.endsWith('*') ? pathSegment.startsWith(segment) : pathSegment === segment;
     })
   );
 }
@@ -47,9 +47,9 @@ export function computeExpectedCapabilities(rules: Rules): ReadonlyMap<string, r
       const path = buildSamplePath(pattern);
       const others = patterns.filter((one) => one !== pattern && matchesPolicyPath(one, path));
       // An exact path takes precedence, then the longest pattern that ends in `*`, which is this one.
-      const isClear = path === pattern || others.length === 0 || ![pattern, ...others].some(hasPlus);
-      const rights = capabilities.includes('deny') ? ['deny'] : [...new Set(capabilities)].toSorted();
-      return [path, isClear && !pattern.includes('{{') ? rights : undefined];
+      const isUnambiguous = path === pattern || others.length === 0 || ![pattern, ...others].some(hasPlus);
+      const granted = capabilities.includes('deny') ? ['deny'] : [...new Set(capabilities)].toSorted();
+      return [path, isUnambiguous && !pattern.includes('{{') ? granted : undefined];
     }),
   );
 }
@@ -68,25 +68,27 @@ export async function compareCapabilities(
   const paths = [...expected.keys()];
   const reply = await session.request(method, path, { accessor, paths }, { repeatable: true });
   if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
-  const live = getResponseData(reply);
+  const capabilitiesByPath = getResponseData(reply);
   const findings: Finding[] = [];
-  const unclear: string[] = [];
-  for (const [one, wanted] of expected) {
-    const found = live[one];
-    const has = Array.isArray(found) ? found.map(String).toSorted() : [];
-    if (wanted === undefined) unclear.push(one);
-    else if (has.join() !== wanted.join()) {
-      const text = `the capabilities on ${one} are ${has.join(', ') || 'empty'}, but the setup file specifies ${wanted.join(', ')}`;
+  const skippedPaths: string[] = [];
+  for (const [samplePath, expectedCapabilities] of expected) {
+    const reported = capabilitiesByPath[samplePath];
+    const actual = Array.isArray(reported) ? reported.map(String).toSorted() : [];
+    if (expectedCapabilities === undefined) skippedPaths.push(samplePath);
+    else if (actual.join() !== expectedCapabilities.join()) {
+      const text = `the capabilities on ${samplePath} are ${actual.join(', ') || 'empty'}, but the setup file specifies ${expectedCapabilities.join(', ')}`;
       findings.push(
         errorFinding('rights', text, 'Check whether the token gets other policies from its entity or groups.'),
       );
     }
   }
-  const clear = expected.size - unclear.length;
-  if (findings.length === 0 && clear > 0)
-    findings.push(okFinding('rights', `capabilities match the setup file on ${formatCount(clear, 'path', 'paths')}`));
-  if (unclear.length > 0) {
-    const text = `paths with templates or overlapping rules were not compared: ${unclear.join(', ')}`;
+  const comparedCount = expected.size - skippedPaths.length;
+  if (findings.length === 0 && comparedCount > 0)
+    findings.push(
+      okFinding('rights', `capabilities match the setup file on ${formatCount(comparedCount, 'path', 'paths')}`),
+    );
+  if (skippedPaths.length > 0) {
+    const text = `paths with templates or overlapping rules were not compared: ${skippedPaths.join(', ')}`;
     findings.push(warningFinding('rights', text));
   }
   return findings;

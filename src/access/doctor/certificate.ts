@@ -29,8 +29,8 @@ export async function checkPkiRole(
 ): Promise<readonly Finding[]> {
   const { session, flavour, signal } = request;
   const { mount } = engine;
-  const own = buildPkiResources({ ...engine, roles: [role] }, flavour);
-  const findings = await runCheckReportingErrorsAsFindings('setup', () => compareWithSetupFile(request, own));
+  const resources = buildPkiResources({ ...engine, roles: [role] }, flavour);
+  const findings = await runCheckReportingErrorsAsFindings('setup', () => compareWithSetupFile(request, resources));
   if (signal.aborted) return findings;
 
   const [domain = ''] = role.domains;
@@ -39,25 +39,25 @@ export async function checkPkiRole(
     ['ttl', [`${Math.min(TEST_CREDENTIAL_TTL_SECONDS, role.ttl)}s`]],
   ]);
   const spec = { mount, role: role.name, settings };
-  const examine = async (): Promise<readonly Finding[]> => {
+  const issueAndCheck = async (): Promise<readonly Finding[]> => {
     // No signal is passed: the certificate can be revoked only after the response has arrived.
     const issued = await issueCertificate(session, spec, {});
-    const found: Finding[] = [];
+    const results: Finding[] = [];
     try {
-      const look = async (): Promise<readonly Finding[]> => {
+      const checkCertificates = async (): Promise<readonly Finding[]> => {
         const [leaf, authority] = [parseFirstCertificate(issued.certificate), parseFirstCertificate(issued.chain)];
         return [
           ...checkLeafCertificate(leaf, authority, domain),
           ...(await checkCaCertificate(request, engine, role, authority)),
         ];
       };
-      found.push(...(await runCheckReportingErrorsAsFindings('certificate', look)));
+      results.push(...(await runCheckReportingErrorsAsFindings('certificate', checkCertificates)));
     } finally {
-      found.push(checkRevocation(await revokeCertificate(session, spec, issued, REVOKE_TIMEOUT_MS)));
+      results.push(checkRevocation(await revokeCertificate(session, spec, issued, REVOKE_TIMEOUT_MS)));
     }
-    return found;
+    return results;
   };
-  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', examine))];
+  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', issueAndCheck))];
 }
 
 const parseFirstCertificate = (text: string): X509Certificate => {
@@ -69,50 +69,54 @@ const parseFirstCertificate = (text: string): X509Certificate => {
 
 function checkLeafCertificate(leaf: X509Certificate, authority: X509Certificate, domain: string): readonly Finding[] {
   const now = Date.now();
-  const faults: Finding[] = [];
+  const problems: Finding[] = [];
   if (leaf.checkHost(domain) === undefined)
-    faults.push(errorFinding('certificate', `the certificate is not valid for ${domain}`));
+    problems.push(errorFinding('certificate', `the certificate is not valid for ${domain}`));
   if (!leaf.checkIssued(authority) || !leaf.verify(authority.publicKey)) {
-    faults.push(errorFinding('certificate', 'the certificate is not signed by the CA that the server returned'));
+    problems.push(errorFinding('certificate', 'the certificate is not signed by the CA that the server returned'));
   }
   if (leaf.validFromDate.getTime() > now || leaf.validToDate.getTime() < now) {
     const text = `the certificate is valid only from ${leaf.validFromDate.toISOString()} to ${leaf.validToDate.toISOString()}`;
-    faults.push(errorFinding('certificate', text, "Compare this machine's clock with the server's."));
+    problems.push(errorFinding('certificate', text, "Compare this machine's clock with the server's."));
   }
-  return faults.length > 0 ? faults : [okFinding('certificate', `the server issued a valid certificate for ${domain}`)];
+  return problems.length > 0
+    ? problems
+    : [okFinding('certificate', `the server issued a valid certificate for ${domain}`)];
 }
 
 async function checkCaCertificate(
   { loaded }: AuthRoleDiagnosticsRequest,
-  { mount, authority: wanted }: PkiEngineConfig,
+  { mount, authority: expectedCa }: PkiEngineConfig,
   { ttl }: CertificateRole,
-  live: X509Certificate,
+  caCertificate: X509Certificate,
 ): Promise<readonly Finding[]> {
-  const name = live.toLegacyObject().subject.CN;
-  const file = wanted.certificate;
+  const name = caCertificate.toLegacyObject().subject.CN;
+  const file = expectedCa.certificate;
   const signed = file === undefined ? [] : await readSignedCertificates(resolve(dirname(loaded.file), file));
-  const isOwn =
-    signed.length > 0 ? signed.some((one) => one.fingerprint256 === live.fingerprint256) : name === wanted.name;
-  if (!isOwn) {
+  const isExpectedCa =
+    signed.length > 0
+      ? signed.some((one) => one.fingerprint256 === caCertificate.fingerprint256)
+      : name === expectedCa.name;
+  if (!isExpectedCa) {
     const text = `${mount} signs with a different CA than the setup file specifies: ${String(name)}`;
     return [
       errorFinding('authority', text, 'Run quorate access setup to compare the CA on the server with the setup file.'),
     ];
   }
-  const left = (live.validToDate.getTime() - Date.now()) / 1000;
-  const until = `the CA certificate expires in ${formatDuration(left)}`;
-  if (left < ttl) {
+  const remainingSeconds = (caCertificate.validToDate.getTime() - Date.now()) / 1000;
+  const expiryText = `the CA certificate expires in ${formatDuration(remainingSeconds)}`;
+  if (remainingSeconds < ttl) {
     return [
       errorFinding(
         'authority',
-        `${until}, so the server rejects requests for certificates with the role's TTL of ${formatDuration(ttl)}`,
+        `${expiryText}, so the server rejects requests for certificates with the role's TTL of ${formatDuration(ttl)}`,
         'Renew the CA certificate.',
       ),
     ];
   }
   return [
-    left < CA_EXPIRY_WARNING_SECONDS
-      ? warningFinding('authority', until, 'Renew the CA certificate.')
+    remainingSeconds < CA_EXPIRY_WARNING_SECONDS
+      ? warningFinding('authority', expiryText, 'Renew the CA certificate.')
       : okFinding('authority', String(name)),
   ];
 }

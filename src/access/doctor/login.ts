@@ -85,7 +85,7 @@ export const createApiKeyTestLogin = (
 const createAppRoleLoginAttempt =
   ({ mount }: AuthRoleRef, roleId: string, secret: Secret): LoginAttempt =>
   async (peer, options) => {
-    const seen = { isElsewhere: false };
+    const outcome = { isElsewhere: false };
     const body = { role_id: roleId, secret_id: secret };
     try {
       return await sendLoginRequest(
@@ -94,38 +94,38 @@ const createAppRoleLoginAttempt =
         body,
         options,
         ({ errors }) => {
-          seen.isElsewhere = errors.some((line) => line.includes('CIDR'));
+          outcome.isElsewhere = errors.some((line) => line.includes('CIDR'));
           return undefined;
         },
       );
     } catch (error) {
-      if (seen.isElsewhere && isQuorateError(error, 'denied')) return 'elsewhere';
+      if (outcome.isElsewhere && isQuorateError(error, 'denied')) return 'elsewhere';
       throw error;
     }
   };
 
 /**
- * Creates a login attempt that presents the client certificate in `shown`.
+ * Creates a login attempt that presents the client certificate in `tlsSettings`.
  * @throws QuorateError as `createApiKeyTestLogin`.
  */
 export const createCertLoginAttempt =
-  ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): LoginAttempt =>
+  ({ mount, role }: AuthRoleRef, tlsSettings: Partial<PeerSettings>): LoginAttempt =>
   async (peer, options) => {
-    const own = connectPeer({ ...peer.settings, ...shown });
-    const understand = explainCertLoginFailure(own, { method: 'cert', mount, role });
-    const seen = { isUnseen: false };
+    const certPeer = connectPeer({ ...peer.settings, ...tlsSettings });
+    const explainFailure = explainCertLoginFailure(certPeer, { method: 'cert', mount, role });
+    const outcome = { isUnseen: false };
     try {
       const path = writePath('certLoginAtMount', { mount_point: mount });
-      return await sendLoginRequest(own, path, { name: role }, options, (reply) => {
-        seen.isUnseen = isClientCertificateMissing(reply);
-        return understand(reply);
+      return await sendLoginRequest(certPeer, path, { name: role }, options, (reply) => {
+        outcome.isUnseen = isClientCertificateMissing(reply);
+        return explainFailure(reply);
       });
     } catch (error) {
-      if (seen.isUnseen) return 'unseen';
+      if (outcome.isUnseen) return 'unseen';
       // Servers report a disallowed network only as a plain 403.
       if (isQuorateError(error, 'denied')) return 'elsewhere';
       throw error;
     } finally {
-      own.close();
+      certPeer.close();
     }
   };

@@ -34,28 +34,28 @@ export const TEST_CREDENTIAL_TTL_SECONDS = 300;
  * Runs a check and turns a QuorateError into an error finding, so that later checks still run. Rethrows other errors.
  */
 export async function runCheckReportingErrorsAsFindings(
-  about: DiagnosticCheckId,
-  look: () => Promise<readonly Finding[]>,
+  checkId: DiagnosticCheckId,
+  check: () => Promise<readonly Finding[]>,
 ): Promise<readonly Finding[]> {
   try {
-    return await look();
+    return await check();
   } catch (error) {
     rethrowUnlessQuorateError(error);
-    return [errorFinding(about, error.message, error.hint)];
+    return [errorFinding(checkId, error.message, error.hint)];
   }
 }
 
 /**
  * Compares resources on the server with the setup file.
- * @param found changes that were already detected.
+ * @param knownChanges changes that were already detected.
  * @throws as `diffResources`.
  */
 export async function compareWithSetupFile(
   { session, signal }: AuthRoleDiagnosticsRequest,
   resources: readonly VaultResource[],
-  found: readonly ResourceChange[] = [],
+  knownChanges: readonly ResourceChange[] = [],
 ): Promise<readonly Finding[]> {
-  const changes = [...found, ...(await diffResources(session, resources, signal))].filter(
+  const changes = [...knownChanges, ...(await diffResources(session, resources, signal))].filter(
     ({ state }) => state !== 'same',
   );
   if (changes.length === 0) return [okFinding('setup', 'the server matches the setup file')];

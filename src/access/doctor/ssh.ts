@@ -29,32 +29,32 @@ export async function checkSshRole(
     ['principal', role.principals],
     ['ttl', [`${Math.min(TEST_CREDENTIAL_TTL_SECONDS, role.ttl)}s`]],
   ]);
-  const examine = async (): Promise<readonly Finding[]> => {
+  const signAndCheck = async (): Promise<readonly Finding[]> => {
     const { key, certificate } = await signNewSshKey(session, { mount, role: role.name, settings }, { signal });
     // SSH certificates cannot be revoked, but this one is useless without its private key.
     key.wipe();
     const { principals, authority, validFrom: from, expiresAt: until } = await inspectSshCertificate(run, certificate);
-    const faults: Finding[] = [];
+    const problems: Finding[] = [];
     if (principals.toSorted().join() !== role.principals.toSorted().join()) {
       const text = `the certificate is valid for ${principals.join(', ') || 'every user'}, but the setup file specifies ${role.principals.join(', ')}`;
-      faults.push(errorFinding('certificate', text));
+      problems.push(errorFinding('certificate', text));
     }
     if (authority !== computeSshFingerprint((await readSshCaPublicKey(session, mount, signal)) ?? '')) {
-      faults.push(
+      problems.push(
         errorFinding('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`),
       );
     }
     if (from > Date.now() || until < Date.now()) {
       const text = `the certificate is valid only from ${new Date(from).toISOString()} to ${new Date(until).toISOString()}`;
-      faults.push(errorFinding('certificate', text, "Compare this machine's clock with the server's."));
+      problems.push(errorFinding('certificate', text, "Compare this machine's clock with the server's."));
     }
-    const good = okFinding('certificate', `the server issued a valid certificate for ${principals.join(', ')}`);
+    const success = okFinding('certificate', `the server issued a valid certificate for ${principals.join(', ')}`);
     return [
-      ...(faults.length > 0 ? faults : [good]),
+      ...(problems.length > 0 ? problems : [success]),
       okFinding('end', "the test certificate's private key is deleted"),
     ];
   };
-  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', examine))];
+  return [...findings, ...(await runCheckReportingErrorsAsFindings('issue', signAndCheck))];
 }
 
 /** Computes the OpenSSH fingerprint of a public key line. */

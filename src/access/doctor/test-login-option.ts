@@ -18,7 +18,7 @@ export function parseTestLoginOptions(
   { network, roles }: Pick<AccessSetupFile, 'network' | 'roles'>,
   { cwd, env }: { readonly cwd: string; readonly env: Environment },
 ): ReadonlyMap<string, TestLoginMethod> {
-  const given = new Map<string, TestLoginMethod>();
+  const logins = new Map<string, TestLoginMethod>();
   for (const line of lines) {
     const auth = parseLoginOption(line, cwd, '--try');
     if (auth.method !== 'cert' && auth.method !== 'jwt') {
@@ -27,7 +27,7 @@ export function parseTestLoginOptions(
     const role = roles.find(
       ({ name, method, mount }) => name === auth.role && method === auth.method && mount === auth.mount,
     );
-    if (role === undefined || given.has(role.name)) {
+    if (role === undefined || logins.has(role.name)) {
       throw new QuorateError(
         'usage',
         'each --try must match the name, auth method and mount of a different role in the setup file',
@@ -37,13 +37,13 @@ export function parseTestLoginOptions(
       );
     }
     const networks = role.network ?? network;
-    const way =
+    const loginMethod =
       auth.method === 'jwt'
         ? { what: 'the token', attempt: createJwtLoginAttempt(auth, env, networks.length > 0) }
         : { what: 'the certificate', attempt: createCertFileLoginAttempt(auth, role.name) };
-    given.set(role.name, { ...way, networks });
+    logins.set(role.name, { ...loginMethod, networks });
   }
-  return given;
+  return logins;
 }
 
 // Never retry the login: a token whose response was lost looks like those of jobs with the same certificate or JWT.

@@ -13,7 +13,7 @@ export class TestTokenRevoker {
   /** Marker that only these tokens have in their metadata, as `key` or as a certificate's serial number. */
   readonly mark: string;
   readonly #accessors = new Set<string>();
-  #sent = 0;
+  #sentCount = 0;
 
   constructor(session: ClusterSession, mark: string) {
     this.#session = session;
@@ -28,7 +28,7 @@ export class TestTokenRevoker {
     return {
       repeatable: true,
       onSent: () => {
-        this.#sent += 1;
+        this.#sentCount += 1;
       },
     };
   }
@@ -39,7 +39,7 @@ export class TestTokenRevoker {
 
   /** Records that the server rejected a request, which therefore created no token. */
   refused(): void {
-    this.#sent -= 1;
+    this.#sentCount -= 1;
   }
 
   /**
@@ -48,11 +48,11 @@ export class TestTokenRevoker {
    * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if one remains valid.
    */
   async end(): Promise<number> {
-    if (this.#sent > this.#accessors.size) for (const one of await this.#findLost()) this.add(one);
+    if (this.#sentCount > this.#accessors.size) for (const one of await this.#findLostTokens()) this.add(one);
     for (const accessor of this.#accessors) {
       const [method, path] = apiCall('tokenRevokeAccessor');
       const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
-      if ((await this.#metadataOf(accessor)) === undefined) continue;
+      if ((await this.#readMetadata(accessor)) === undefined) continue;
       if (reply.status >= 300) throw toResponseError('the server', `POST ${path}`, reply);
       throw new QuorateError('lease-unrevoked', `token ${accessor} was revoked but still exists on the server`, {
         hint: `Revoke it: ${getVaultCliName()} token revoke -accessor ${accessor}`,
@@ -61,21 +61,21 @@ export class TestTokenRevoker {
     return this.#accessors.size;
   }
 
-  async #findLost(): Promise<readonly string[]> {
-    const waiting = [...(await this.#session.list(listPath('tokenAccessors')))];
-    const found: string[] = [];
-    const look = async (): Promise<void> => {
-      for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {
-        const { key, serial_number: serial } = (await this.#metadataOf(one)) ?? {};
-        if (key === this.mark || serial === this.mark) found.push(one);
+  async #findLostTokens(): Promise<readonly string[]> {
+    const queue = [...(await this.#session.list(listPath('tokenAccessors')))];
+    const matches: string[] = [];
+    const lookUpQueued = async (): Promise<void> => {
+      for (let one = queue.pop(); one !== undefined; one = queue.pop()) {
+        const { key, serial_number: serial } = (await this.#readMetadata(one)) ?? {};
+        if (key === this.mark || serial === this.mark) matches.push(one);
       }
     };
-    await Promise.all(Array.from({ length: MAX_CONCURRENT_LOOKUPS }, look));
-    return found;
+    await Promise.all(Array.from({ length: MAX_CONCURRENT_LOOKUPS }, lookUpQueued));
+    return matches;
   }
 
   /** Returns a token's metadata, or undefined if the token has expired or was revoked. */
-  async #metadataOf(accessor: string): Promise<ResponseFields | undefined> {
+  async #readMetadata(accessor: string): Promise<ResponseFields | undefined> {
     const [method, path] = apiCall('tokenLookupAccessor');
     const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
     if (reply.status === 200) return (getResponseData(reply)['meta'] ?? {}) as ResponseFields;

@@ -32,25 +32,25 @@ export async function checkTransitKey(
 ): Promise<readonly Finding[]> {
   const { session, loaded, signal } = request;
   const missing: ResourceChange[] = [];
-  const setup = await runCheckReportingErrorsAsFindings('setup', async () => {
+  const setupFindings = await runCheckReportingErrorsAsFindings('setup', async () => {
     const change = await planTransitKey(session, key, signal);
-    const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: true };
-    const own = buildAuthRoleAndPolicyResources(loaded, abilities).filter(({ path }) =>
+    const features = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: true };
+    const resources = buildAuthRoleAndPolicyResources(loaded, features).filter(({ path }) =>
       path.endsWith(`/${transitTokenRoleName(key.mount, key.name)}`),
     );
-    const changes = [change, ...(await diffResources(session, own, signal))];
+    const changes = [change, ...(await diffResources(session, resources, signal))];
     missing.push(...changes.filter(({ state }) => state === 'new'));
     return compareWithSetupFile(request, [], changes);
   });
   // Using a missing key could make the server create it.
-  if (signal.aborted || missing.length > 0) return setup;
-  const found: Finding[] = [...setup];
-  const token = await logIn(request, key, found);
-  found.push(...(await runCheckReportingErrorsAsFindings('use', () => tryKey(token?.session ?? session, key))));
-  if (token === undefined) return found;
+  if (signal.aborted || missing.length > 0) return setupFindings;
+  const findings: Finding[] = [...setupFindings];
+  const token = await logIn(request, key, findings);
+  findings.push(...(await runCheckReportingErrorsAsFindings('use', () => tryKey(token?.session ?? session, key))));
+  if (token === undefined) return findings;
   const { state, left } = await revokeTransitToken(key.name, token, REVOKE_TIMEOUT_MS);
   return [
-    ...found,
+    ...findings,
     state === 'proved'
       ? okFinding('end', 'the test token is revoked, as confirmed by the server')
       : errorFinding('end', left.join(' ')),
@@ -63,10 +63,10 @@ const REVOKE_TIMEOUT_MS = 10_000;
 async function logIn(
   { session }: AuthRoleDiagnosticsRequest,
   { mount, name }: TransitKeyConfig,
-  found: Finding[],
+  findings: Finding[],
 ): Promise<TransitToken | undefined> {
   let token: TransitToken | undefined;
-  const make = async (): Promise<readonly Finding[]> => {
+  const createToken = async (): Promise<readonly Finding[]> => {
     try {
       // No signal is passed: the token can be revoked only after the response has arrived.
       token = await createTransitToken(session, mount, name, TEST_CREDENTIAL_TTL_SECONDS * 1000, {});
@@ -76,29 +76,29 @@ async function logIn(
       return [warningFinding('login', `not tested from this machine: ${error.message}`, error.hint)];
     }
   };
-  found.push(...(await runCheckReportingErrorsAsFindings('login', make)));
+  findings.push(...(await runCheckReportingErrorsAsFindings('login', createToken)));
   return token;
 }
 
 async function tryKey(session: PeerSession, key: TransitKeyConfig): Promise<readonly Finding[]> {
-  const use = async (how: string, body: object): Promise<ResponseFields> => {
-    const path = `${key.mount}/${how}/${key.name}`;
+  const callTransit = async (operation: string, body: object): Promise<ResponseFields> => {
+    const path = `${key.mount}/${operation}/${key.name}`;
     const reply = await session.request('POST', path, body, { repeatable: true });
     if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
     return getResponseData(reply);
   };
   const value = randomBytes(32).toString('base64');
   if (isSigningKey(key)) {
-    const { signature } = await use('sign', { input: value });
-    const { valid } = await use('verify', { input: value, signature });
+    const { signature } = await callTransit('sign', { input: value });
+    const { valid } = await callTransit('verify', { input: value, signature });
     return [
       valid === true
         ? okFinding('use', 'signing and verification work')
         : errorFinding('use', 'the transit key failed to verify its own signature'),
     ];
   }
-  const { ciphertext } = await use('encrypt', { plaintext: value });
-  const { plaintext } = await use('decrypt', { ciphertext });
+  const { ciphertext } = await callTransit('encrypt', { plaintext: value });
+  const { plaintext } = await callTransit('decrypt', { ciphertext });
   return [
     plaintext === value
       ? okFinding('use', 'encryption and decryption work')

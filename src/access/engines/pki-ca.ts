@@ -42,9 +42,9 @@ export async function planPkiCa(
   signal: AbortSignal,
 ): Promise<PkiCaPlan> {
   const { name, request = '', certificate = '', 'self-signed': lifetime } = authority;
-  const place = { session, mount, name };
+  const context = { session, mount, name };
   const current = await readDefaultIssuer(session, mount, signal);
-  if (lifetime !== undefined) return { changes: [planRootCa(place, lifetime, current)] };
+  if (lifetime !== undefined) return { changes: [planRootCa(context, lifetime, current)] };
 
   const [requestFile, certificateFile] = [request, certificate].map((file) => resolve(dirname(setupFile), file));
   const signed = await readSignedCertificates(certificateFile ?? '');
@@ -55,18 +55,19 @@ export async function planPkiCa(
     return { changes: [createUnchangedPlanEntry(`${mount}/issuers/import/cert`)] };
   }
   if (signed.length > 0) {
-    const own = signed.find((one) => one.ca && key?.isOf(one));
-    if (own !== undefined && own.validToDate.getTime() > Date.now()) {
-      return { changes: planCaImport(place, own, signed, current) };
+    const caCertificate = signed.find((one) => one.ca && key?.isOf(one));
+    if (caCertificate !== undefined && caCertificate.validToDate.getTime() > Date.now()) {
+      return { changes: planCaImport(context, caCertificate, signed, current) };
     }
-    const what = own === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
-    throw new QuorateError('preflight-failed', `${certificate} contains ${what}`, {
+    const problem =
+      caCertificate === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
+    throw new QuorateError('preflight-failed', `${certificate} contains ${problem}`, {
       hint: `Have your root CA sign ${request} as an intermediate CA. If the CSR and certificate files belong to another server, move them away and run this command again to generate a new CSR.`,
     });
   }
   const file = { path: requestFile ?? '', shown: request };
   return {
-    changes: planIntermediateCsr(place, file, key !== undefined),
+    changes: planIntermediateCsr(context, file, key !== undefined),
     waiting: `${mount} needs ${certificate}: have your root CA sign ${request}, then run this command again`,
   };
 }
@@ -100,22 +101,22 @@ function planIntermediateCsr(
   { path: file, shown }: { readonly path: string; readonly shown: string },
   hasKey: boolean,
 ): readonly ResourceChange[] {
-  const making = `${mount}/intermediate/generate/internal`;
-  const asking = `${mount}/intermediate/generate/existing`;
-  const isWritten = existsSync(file);
-  if (!hasKey && isWritten) {
+  const generateKeyPath = `${mount}/intermediate/generate/internal`;
+  const generateCsrPath = `${mount}/intermediate/generate/existing`;
+  const csrExists = existsSync(file);
+  if (!hasKey && csrExists) {
     throw new QuorateError('file-exists', `${shown} already exists, but ${mount} has no private key for that CSR`, {
       hint: 'Move the CSR file away, or name another file under request in the setup file.',
     });
   }
   const key = createCustomChange({
-    path: making,
+    path: generateKeyPath,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
       createResourceAndVerify(
         session,
         {
-          path: making,
+          path: generateKeyPath,
           body: { common_name: name, ...CA_KEY_PARAMETERS },
           look: async () => (await findManagedPkiCaKey(session, mount, signal)) !== undefined,
         },
@@ -123,59 +124,64 @@ function planIntermediateCsr(
       ),
   });
   const request = createCustomChange({
-    path: asking,
+    path: generateCsrPath,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
-      const made = await session.write(
-        asking,
+      const response = await session.write(
+        generateCsrPath,
         { common_name: name, key_ref: QUORATE_ISSUER_NAME },
         { signal, repeatable: true },
       );
-      const { csr } = (made ?? {}) as { readonly csr?: unknown };
+      const { csr } = (response ?? {}) as { readonly csr?: unknown };
       if (typeof csr !== 'string')
-        throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
+        throw new QuorateError('server-response', `the response from ${generateCsrPath} contains no CSR`);
       await createFileAtomically(file, `${csr.trim()}\n`);
     },
   });
-  return [hasKey ? createUnchangedPlanEntry(making) : key, isWritten ? createUnchangedPlanEntry(asking) : request];
+  return [
+    hasKey ? createUnchangedPlanEntry(generateKeyPath) : key,
+    csrExists ? createUnchangedPlanEntry(generateCsrPath) : request,
+  ];
 }
 
 /** Plans to import the signed certificate with its chain and make it the default issuer. */
 function planCaImport(
   { session, mount }: PkiCaContext,
-  own: X509Certificate,
+  caCertificate: X509Certificate,
   signed: readonly X509Certificate[],
   current: PkiIssuer | undefined,
 ): readonly ResourceChange[] {
-  const importing = `${mount}/issuers/import/cert`;
-  const choosing = `${mount}/config/issuers`;
+  const importPath = `${mount}/issuers/import/cert`;
+  const configPath = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
     createCustomChange({
-      path: importing,
+      path: importPath,
       state,
-      lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
+      lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(caCertificate)}`],
       make: (signal) =>
         createResourceAndVerify(
           session,
           {
-            path: importing,
+            path: importPath,
             body: { pem_bundle: signed.map(String).join('') },
-            look: async () => (await findIssuerByCertificate(session, mount, own, signal)) !== undefined,
+            look: async () => (await findIssuerByCertificate(session, mount, caCertificate, signal)) !== undefined,
           },
           signal,
         ),
     }),
     createCustomChange({
-      path: choosing,
+      path: configPath,
       state,
       lines: ['+ set this certificate as the default issuer'],
       async make(signal) {
-        const issuer = await findIssuerByCertificate(session, mount, own, signal);
+        const issuer = await findIssuerByCertificate(session, mount, caCertificate, signal);
         const options = { signal, repeatable: true };
-        await session.write(choosing, { default: issuer?.id }, options);
-        const look = (): Promise<PkiIssuer | undefined> => readDefaultIssuer(session, mount, signal);
-        await waitUntilChangeVisible(choosing, look, (now) => now?.id !== issuer?.id, { signal });
+        await session.write(configPath, { default: issuer?.id }, options);
+        const readIssuer = (): Promise<PkiIssuer | undefined> => readDefaultIssuer(session, mount, signal);
+        await waitUntilChangeVisible(configPath, readIssuer, (defaultIssuer) => defaultIssuer?.id !== issuer?.id, {
+          signal,
+        });
       },
     }),
   ];
@@ -189,15 +195,15 @@ const shown = ({ subject, validToDate }: X509Certificate): string =>
  * @throws QuorateError `file-invalid`.
  */
 export async function readSignedCertificates(file: string): Promise<readonly X509Certificate[]> {
-  let found: readonly string[];
+  let pems: readonly string[];
   try {
-    found = extractCertificates(await readFileWithLimit(file));
+    pems = extractCertificates(await readFileWithLimit(file));
   } catch (error) {
     if (isQuorateError(error, 'file-missing')) return [];
     throw error;
   }
   try {
-    if (found.length > 0) return found.map((pem) => new X509Certificate(pem));
+    if (pems.length > 0) return pems.map((pem) => new X509Certificate(pem));
   } catch {
     // Reported below.
   }

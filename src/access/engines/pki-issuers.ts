@@ -29,12 +29,12 @@ export async function readDefaultIssuer(
 export async function findIssuerByCertificate(
   session: PeerSession,
   mount: string,
-  { fingerprint256: wanted }: X509Certificate,
+  { fingerprint256: fingerprint }: X509Certificate,
   signal: AbortSignal,
 ): Promise<PkiIssuer | undefined> {
   for (const id of await session.list(`${mount}/issuers`, { signal })) {
     const issuer = await readIssuer(session, mount, id, signal);
-    if (issuer?.certificate.fingerprint256 === wanted) return issuer;
+    if (issuer?.certificate.fingerprint256 === fingerprint) return issuer;
   }
   return undefined;
 }
@@ -45,12 +45,12 @@ async function readIssuer(
   id: string,
   signal: AbortSignal,
 ): Promise<PkiIssuer | undefined> {
-  const found = (await session.read(`${mount}/issuer/${id}`, { signal })) as ResponseFields | null;
-  if (found === null) return undefined;
+  const issuer = (await session.read(`${mount}/issuer/${id}`, { signal })) as ResponseFields | null;
+  if (issuer === null) return undefined;
   return {
     id,
-    keyId: typeof found['key_id'] === 'string' ? found['key_id'] : '',
-    certificate: new X509Certificate(String(found['certificate'])),
+    keyId: typeof issuer['key_id'] === 'string' ? issuer['key_id'] : '',
+    certificate: new X509Certificate(String(issuer['certificate'])),
   };
 }
 

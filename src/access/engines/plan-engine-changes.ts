@@ -34,18 +34,18 @@ export async function planSecretsEngineChanges(
   const waiting: string[] = [];
   for (const engine of setup.certificates) {
     changes.push(...(await diffResources(session, [buildMountResource(engine, 'pki')], signal)));
-    const authority = await planPkiCa(session, engine, file, signal);
-    changes.push(...authority.changes);
-    if (authority.waiting !== undefined) waiting.push(authority.waiting);
+    const caPlan = await planPkiCa(session, engine, file, signal);
+    changes.push(...caPlan.changes);
+    if (caPlan.waiting !== undefined) waiting.push(caPlan.waiting);
     changes.push(...(await diffResources(session, buildPkiResources(engine, flavour), signal)));
   }
   for (const engine of setup.ssh) {
     const { mount } = engine;
     changes.push(...(await diffResources(session, [buildMountResource(engine, 'ssh')], signal)));
-    const told = (publicKey: string): void => {
+    const onCaCreated = (publicKey: string): void => {
       tell(mount, publicKey);
     };
-    changes.push(await planSshCa(session, { mount, flavour, tell: told }, signal));
+    changes.push(await planSshCa(session, { mount, flavour, tell: onCaCreated }, signal));
     changes.push(...(await diffResources(session, buildSshRoleResources(engine), signal)));
   }
   const keys = setup['encryption-keys'];

@@ -13,7 +13,7 @@ const urls = v.optional(v.array(v.pipe(v.string(), v.regex(/^https?:\/\/[^\s,@]+
 const roles = <const S extends v.GenericSchema<unknown, { readonly name: string }>>(role: S) =>
   v.pipe(
     v.array(role),
-    v.check((all) => hasUniqueNames(all.map((one) => one.name)), 'two roles have the same name'),
+    v.check((items) => hasUniqueNames(items.map((one) => one.name)), 'two roles have the same name'),
   );
 
 /** A certificate's common name has at most 64 characters (RFC 5280, appendix A). */
@@ -114,7 +114,7 @@ export const secretsEngineSchemas = {
   'encryption-keys': v.pipe(
     v.optional(v.array(encryptionKey), []),
     v.check(
-      (all) => hasUniqueNames(all.map((one) => `${one.mount}/${one.name}`)),
+      (items) => hasUniqueNames(items.map((one) => `${one.mount}/${one.name}`)),
       'two encryption keys have the same name',
     ),
   ),

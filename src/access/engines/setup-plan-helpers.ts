@@ -41,5 +41,5 @@ export async function createResourceAndVerify(
 ): Promise<void> {
   const reply = await session.request('POST', path, body, { signal, repeatable: true });
   if (reply.status >= 300 && !(await look())) throw toResponseError(session.peer.name, `POST ${path}`, reply);
-  await waitUntilChangeVisible(path, look, (found) => !found, { signal });
+  await waitUntilChangeVisible(path, look, (isVisible) => !isVisible, { signal });
 }

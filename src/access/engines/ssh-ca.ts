@@ -26,21 +26,25 @@ export async function planSshCa(
   { mount, flavour, tell }: SshAuthority,
   signal: AbortSignal,
 ): Promise<ResourceChange> {
-  const look = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
+  const readPublicKey = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
   // On OpenBao 2.7.2, every write to config/ca creates another CA and signs with it from then on.
   const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
-  if ((await look()) !== undefined) return createUnchangedPlanEntry(path);
+  if ((await readPublicKey()) !== undefined) return createUnchangedPlanEntry(path);
   return createCustomChange({
     path,
     lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
-    async make(ending) {
+    async make(applySignal) {
       const body = {
         generate_signing_key: true,
         key_type: 'ed25519',
         ...(flavour === 'openbao' && { set_default: true }),
       };
-      await createResourceAndVerify(session, { path, body, look: async () => (await look()) !== undefined }, ending);
-      tell((await look()) ?? '');
+      await createResourceAndVerify(
+        session,
+        { path, body, look: async () => (await readPublicKey()) !== undefined },
+        applySignal,
+      );
+      tell((await readPublicKey()) ?? '');
     },
   });
 }
@@ -57,7 +61,7 @@ export async function readSshCaPublicKey(
   const path = `${mount}/config/ca`;
   const reply = await session.request('GET', path, undefined, { signal });
   if (reply.status === 200) return String(getResponseData(reply)['public_key']).trim();
-  const isNone = reply.errors.some((line) => /haven't been configured|no default issuer/.test(line));
-  if (reply.status === 404 || (reply.status === 400 && isNone)) return undefined;
+  const isUnconfigured = reply.errors.some((line) => /haven't been configured|no default issuer/.test(line));
+  if (reply.status === 404 || (reply.status === 400 && isUnconfigured)) return undefined;
   throw toResponseError(session.peer.name, `GET ${path}`, reply);
 }

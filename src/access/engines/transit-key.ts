@@ -30,42 +30,56 @@ export async function planTransitKey(
   signal: AbortSignal,
 ): Promise<ResourceChange> {
   const path = transitKeyPath(key);
-  const look = async (): Promise<LiveKey | null> => (await session.read(path, { signal })) as LiveKey | null;
-  const { type, 'rotate-every': every = 0 } = key;
-  const live = await look();
-  if (live === null) {
+  const readKey = async (): Promise<LiveKey | null> => (await session.read(path, { signal })) as LiveKey | null;
+  const { type, 'rotate-every': rotationSeconds = 0 } = key;
+  const existing = await readKey();
+  if (existing === null) {
     return createCustomChange({
       path,
-      lines: [`+ a non-exportable transit key: ${type}, ${describeRotation(every)}`],
-      make: (ending) => {
-        const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
-        return createResourceAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
+      lines: [`+ a non-exportable transit key: ${type}, ${describeRotation(rotationSeconds)}`],
+      make: (applySignal) => {
+        const body = {
+          type,
+          exportable: false,
+          allow_plaintext_backup: false,
+          auto_rotate_period: `${rotationSeconds}s`,
+        };
+        return createResourceAndVerify(
+          session,
+          { path, body, look: async () => (await readKey()) !== null },
+          applySignal,
+        );
       },
     });
   }
-  if (live.type !== type) {
-    throw new QuorateError('preflight-failed', `${path} has type ${live.type}, but the setup file specifies ${type}`, {
-      hint: "A key's type cannot be changed. Correct the file, or use a new key name.",
-    });
+  if (existing.type !== type) {
+    throw new QuorateError(
+      'preflight-failed',
+      `${path} has type ${existing.type}, but the setup file specifies ${type}`,
+      {
+        hint: "A key's type cannot be changed. Correct the file, or use a new key name.",
+      },
+    );
   }
-  if (live.exportable || live.allow_plaintext_backup) {
+  if (existing.exportable || existing.allow_plaintext_backup) {
     throw new QuorateError('preflight-failed', `the key ${path} is exportable, which cannot be undone`, {
       hint: 'Use a new key name in the setup file, and re-encrypt existing data with the new key.',
     });
   }
-  const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
-  if (isRight(live)) return createUnchangedPlanEntry(path);
-  const deletable = live.deletion_allowed ? ', deletion allowed' : '';
+  const matchesSetup = (one: LiveKey | null): boolean =>
+    one?.auto_rotate_period === rotationSeconds && !one.deletion_allowed;
+  if (matchesSetup(existing)) return createUnchangedPlanEntry(path);
+  const deletable = existing.deletion_allowed ? ', deletion allowed' : '';
   return createCustomChange({
     path,
     state: 'changed',
-    lines: [`- ${describeRotation(live.auto_rotate_period)}${deletable}`, `+ ${describeRotation(every)}`],
-    make: (ending) => {
-      const body = { auto_rotate_period: `${every}s`, deletion_allowed: false };
+    lines: [`- ${describeRotation(existing.auto_rotate_period)}${deletable}`, `+ ${describeRotation(rotationSeconds)}`],
+    make: (applySignal) => {
+      const body = { auto_rotate_period: `${rotationSeconds}s`, deletion_allowed: false };
       return createResourceAndVerify(
         session,
-        { path: `${path}/config`, body, look: async () => isRight(await look()) },
-        ending,
+        { path: `${path}/config`, body, look: async () => matchesSetup(await readKey()) },
+        applySignal,
       );
     },
   });

@@ -13,10 +13,10 @@ export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule
   const { mount, name } = key;
   return [
     ...(isSigningKey(key) ? TRANSIT_OPERATIONS.sign : TRANSIT_OPERATIONS.encrypt).map(
-      (how) => [`${mount}/${how}/${name}`, 'update'] as const,
+      (operation) => [`${mount}/${operation}/${name}`, 'update'] as const,
     ),
     ...(isSigningKey(key)
-      ? TRANSIT_OPERATIONS.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const)
+      ? TRANSIT_OPERATIONS.sign.map((operation) => [`${mount}/${operation}/${name}/*`, 'update'] as const)
       : []),
     // Exposes the key's type, versions and public keys.
     [`${mount}/keys/${name}`, 'read'],
@@ -49,7 +49,7 @@ export function buildTransitTokenRole(
 
 /** Returns the networks of all roles in the file, or an empty list if any role is unrestricted. */
 function collectRoleNetworks({ network, roles }: AccessSetupFile): readonly string[] {
-  const all = roles.map((one) => one.network ?? network);
-  if (all.length === 0) return network;
-  return all.some((some) => some.length === 0) ? [] : [...new Set(all.flat())];
+  const roleNetworks = roles.map((one) => one.network ?? network);
+  if (roleNetworks.length === 0) return network;
+  return roleNetworks.some((networks) => networks.length === 0) ? [] : [...new Set(roleNetworks.flat())];
 }

@@ -28,10 +28,10 @@ export function buildMountSettings(
   const lifetimes = setup.certificates.map(({ mount, authority }) =>
     path === `sys/mounts/${mount}` ? (authority['self-signed'] ?? 0) : 0,
   );
-  const longest = Math.max(PKI_MAX_LEASE_TTL_SECONDS, ...lifetimes);
+  const maxTtlSeconds = Math.max(PKI_MAX_LEASE_TTL_SECONDS, ...lifetimes);
   return {
     description: apiKeyAdminPolicyName(setup),
-    ...(data['type'] === 'pki' && { config: { max_lease_ttl: `${longest}s` } }),
+    ...(data['type'] === 'pki' && { config: { max_lease_ttl: `${maxTtlSeconds}s` } }),
   };
 }
 
@@ -46,8 +46,10 @@ export async function findUnmanagedEngine(
     (one) => path.startsWith(`${one}/`) || path.includes(`/${transitTokenRoleName(one, '')}`),
   );
   if (mount === undefined) return undefined;
-  const live = (await session.read(readPath('readMount', { mount_point: mount }), { signal })) as ResponseFields | null;
-  return live?.['description'] === apiKeyAdminPolicyName(setup) ? undefined : mount;
+  const existing = (await session.read(readPath('readMount', { mount_point: mount }), {
+    signal,
+  })) as ResponseFields | null;
+  return existing?.['description'] === apiKeyAdminPolicyName(setup) ? undefined : mount;
 }
 
 /** Finds roles removed from the file, in engines that the file created. The engines and their CAs are kept. */
@@ -56,28 +58,31 @@ export async function findObsoleteEngineRoles(
   setup: AccessSetupFile,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
-  const wanted = new Set([
+  const expected = new Set([
     ...[...setup.certificates, ...setup.ssh].flatMap(({ mount, roles }) =>
       roles.map(({ name }) => `${mount}/roles/${name}`),
     ),
     ...listCertAuthRolesWithPkiIssuer(setup).map((role) => pkiSigningRolePath(setup, role)),
   ]);
-  const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
+  const mountsRequest = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
     // A token that sets up only auth roles need not be allowed to list mounts.
-    if (wanted.size === 0 && isQuorateError(error, 'denied')) return null;
+    if (expected.size === 0 && isQuorateError(error, 'denied')) return null;
     throw error;
   });
-  const mounts = (await reading) as Readonly<Record<string, ResponseFields | undefined>> | null;
-  const left: StaleResource[] = [];
-  for (const [mount, about] of Object.entries(mounts ?? {})) {
-    if (about?.['description'] !== apiKeyAdminPolicyName(setup) || (about['type'] !== 'pki' && about['type'] !== 'ssh'))
+  const mounts = (await mountsRequest) as Readonly<Record<string, ResponseFields | undefined>> | null;
+  const obsolete: StaleResource[] = [];
+  for (const [mount, mountInfo] of Object.entries(mounts ?? {})) {
+    if (
+      mountInfo?.['description'] !== apiKeyAdminPolicyName(setup) ||
+      (mountInfo['type'] !== 'pki' && mountInfo['type'] !== 'ssh')
+    )
       continue;
     for (const name of await session.list(`${mount}roles`, { signal })) {
       const path = `${mount}roles/${name}`;
-      if (!wanted.has(path)) left.push({ path, lines: [] });
+      if (!expected.has(path)) obsolete.push({ path, lines: [] });
     }
   }
-  return left;
+  return obsolete;
 }
 
 /** Finds the token roles and policies of transit keys removed from the file, by policy header. The keys are kept. */
@@ -87,15 +92,15 @@ export async function findObsoleteTransitTokenRoles(
   policies: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
-  const wanted = new Set(setup['encryption-keys'].map(({ mount, name }) => transitTokenRoleName(mount, name)));
-  const left: StaleResource[] = [];
-  for (const name of policies.filter((one) => one.startsWith('quorate-key.') && !wanted.has(one))) {
+  const expected = new Set(setup['encryption-keys'].map(({ mount, name }) => transitTokenRoleName(mount, name)));
+  const obsolete: StaleResource[] = [];
+  for (const name of policies.filter((one) => one.startsWith('quorate-key.') && !expected.has(one))) {
     const path = readPath('readAclPolicy', { name });
-    const live = (await session.read(path, { signal })) as ResponseFields | null;
-    if (!String(live?.['policy']).startsWith(buildManagedPolicyHeader(setup))) continue;
+    const existing = (await session.read(path, { signal })) as ResponseFields | null;
+    if (!String(existing?.['policy']).startsWith(buildManagedPolicyHeader(setup))) continue;
     const role = readPath('getTokenRole', { role_name: name });
-    if ((await session.read(role, { signal })) !== null) left.push({ path: role, lines: [] });
-    left.push({ path, lines: [] });
+    if ((await session.read(role, { signal })) !== null) obsolete.push({ path: role, lines: [] });
+    obsolete.push({ path, lines: [] });
   }
-  return left;
+  return obsolete;
 }

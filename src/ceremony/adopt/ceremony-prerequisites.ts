@@ -31,19 +31,19 @@ export async function loadCeremonyPrerequisites(): Promise<CeremonyPrerequisites
   if (login?.method !== 'approle' || policy === undefined) {
     throw new QuorateError('bug', 'the init script template has no AppRole for ceremonies');
   }
-  const find = (path: string): ApiWrite => {
-    const found = writes.find((one) => one.path === path);
-    if (found === undefined) throw new QuorateError('bug', `the init script template does not write ${path}`);
-    return found;
+  const findWrite = (path: string): ApiWrite => {
+    const write = writes.find((one) => one.path === path);
+    if (write === undefined) throw new QuorateError('bug', `the init script template does not write ${path}`);
+    return write;
   };
   const role = { mount: login.mount, path: `auth/${login.mount}/role/${login.role}` };
   return {
     common: [
-      { kind: 'mount', ...find(`sys/mounts/${CEREMONY_LOCK_LOCATION.mount}`) },
-      { kind: 'plain', ...find(`sys/policies/acl/${policy}`) },
+      { kind: 'mount', ...findWrite(`sys/mounts/${CEREMONY_LOCK_LOCATION.mount}`) },
+      { kind: 'plain', ...findWrite(`sys/policies/acl/${policy}`) },
     ],
     login: [
-      { kind: 'mount', ...find(`sys/auth/${login.mount}`) },
+      { kind: 'mount', ...findWrite(`sys/auth/${login.mount}`) },
       { kind: 'plain', path: role.path, data: buildAppRoleSettings(login.policies) },
     ],
     role,
@@ -59,7 +59,7 @@ export function buildAdoptPolicyRules(
     if (!path.startsWith('sys/')) return [path, 'read', 'create', 'update'];
     return [path, 'read', 'update', ...(/^sys\/(?:auth|audit)\//.test(path) ? ['sudo'] : [])];
   });
-  const login: readonly PolicyRule[] =
+  const loginRules: readonly PolicyRule[] =
     role === undefined
       ? []
       : [
@@ -67,7 +67,7 @@ export function buildAdoptPolicyRules(
           [`${role.path}/secret-id`, 'update'],
           [`${role.path}/secret-id/lookup`, 'update'],
         ];
-  return [...rules, ...login, ['sys/audit', 'read', 'sudo']];
+  return [...rules, ...loginRules, ['sys/audit', 'read', 'sudo']];
 }
 
 /** Policy rules for listing a cluster's members. Without them, the operator must supply the addresses. */

@@ -25,16 +25,18 @@ quorate status      shows every peer`;
  * are added.
  * @param text undefined if the file does not exist yet.
  */
-export function addClusterToConfig(text: string | undefined, description: ClusterConfigEntry): string {
-  const { name, peers, connection, clusterId, roster, auth } = description;
-  const listed = peers.map((peer) => omitUndefined(peer));
+export function addClusterToConfig(text: string | undefined, entry: ClusterConfigEntry): string {
+  const { name, peers, connection, clusterId, roster, auth } = entry;
+  const peerEntries = peers.map((peer) => omitUndefined(peer));
   const settings = omitUndefined({ 'cluster-id': clusterId, roster, auth });
-  const located = connection.kubernetes === undefined ? { peers: listed } : {};
-  const whole = { [name]: { ...located, ...omitUndefined(connection), ...settings } };
+  const peerSettings = connection.kubernetes === undefined ? { peers: peerEntries } : {};
+  const clusterEntry = { [name]: { ...peerSettings, ...omitUndefined(connection), ...settings } };
   if (text === undefined)
-    return addSchemaComment(renderYaml({ clusters: whole }, { comment: CONFIG_HEADER_COMMENT }), 'quorate');
-  if (!hasYamlEntry(text, ['clusters', name])) return appendYaml(text, ['clusters'], whole);
-  const more = listed.length === 0 ? text : appendYaml(text, ['clusters', name, 'peers'], listed);
-  const missing = Object.entries(settings).filter(([key]) => !hasYamlEntry(text, ['clusters', name, key]));
-  return missing.length === 0 ? more : appendYaml(more, ['clusters', name], Object.fromEntries(missing));
+    return addSchemaComment(renderYaml({ clusters: clusterEntry }, { comment: CONFIG_HEADER_COMMENT }), 'quorate');
+  if (!hasYamlEntry(text, ['clusters', name])) return appendYaml(text, ['clusters'], clusterEntry);
+  const textWithPeers = peerEntries.length === 0 ? text : appendYaml(text, ['clusters', name, 'peers'], peerEntries);
+  const missingSettings = Object.entries(settings).filter(([key]) => !hasYamlEntry(text, ['clusters', name, key]));
+  return missingSettings.length === 0
+    ? textWithPeers
+    : appendYaml(textWithPeers, ['clusters', name], Object.fromEntries(missingSettings));
 }

@@ -40,9 +40,9 @@ interface RaftServer {
  * @throws QuorateError `server-unreachable` and similar codes.
  */
 export async function fetchClusterMembers(session: PeerSession, signal: AbortSignal): Promise<ClusterMembership> {
-  const root = session.inNamespace('');
+  const rootSession = session.inNamespace('');
   const get = async (call: ApiCall): Promise<Readonly<Record<string, unknown>>> =>
-    readOptionalPayload(await root.request(...call, undefined, { signal }));
+    readOptionalPayload(await rootSession.request(...call, undefined, { signal }));
   const ha = parseHaNodes(await get(apiCall('readHaStatus')));
   let raft = parseRaftServers(await get(apiCall('readRaftConfiguration')));
   if (raft.length === 0) raft = parseAutopilotServers(await get(apiCall('readAutopilotState')));
@@ -51,17 +51,18 @@ export async function fetchClusterMembers(session: PeerSession, signal: AbortSig
 
 /** Merges the HA and Raft member lists, matching servers by cluster address. */
 export function mergeHaAndRaftMembers(ha: readonly HaNode[], raft: readonly RaftServer[]): ClusterMembership {
-  const open = ha.map(({ host, api, cluster, active }) => ({
+  const haMembers = ha.map(({ host, api, cluster, active }) => ({
     name: host,
     address: api,
     clusterAddress: cluster,
     leads: active,
   }));
-  if (raft.length === 0) return { nodes: assignUniqueNames(open), complete: false };
+  if (raft.length === 0) return { nodes: assignUniqueNames(haMembers), complete: false };
   const nodes = raft.map(({ id, cluster, leads }): ClusterMember => {
-    const same = open.find((one) => one.clusterAddress === cluster) ?? open.find((one) => one.leads && leads);
-    const name = isGeneratedNodeId(id) ? (same?.name ?? extractAddressHost(cluster)) : id;
-    return { name, clusterAddress: cluster, leads, ...(same === undefined ? {} : { address: same.address }) };
+    const haMember =
+      haMembers.find((one) => one.clusterAddress === cluster) ?? haMembers.find((one) => one.leads && leads);
+    const name = isGeneratedNodeId(id) ? (haMember?.name ?? extractAddressHost(cluster)) : id;
+    return { name, clusterAddress: cluster, leads, ...(haMember === undefined ? {} : { address: haMember.address }) };
   });
   return { nodes: assignUniqueNames(nodes), complete: true };
 }
@@ -71,28 +72,28 @@ const isGeneratedNodeId = (id: string): boolean => /^[0-9a-f]{8}(-[0-9a-f]{4}){3
 
 /** Gives each node a unique name that is valid in quorate.yaml. Sorts by name, because servers list in join order. */
 function assignUniqueNames(nodes: readonly ClusterMember[]): readonly ClusterMember[] {
-  const plain = nodes.map(({ name }) => sanitiseConfigName(name));
-  const isOwn = (name: string): boolean => name !== '' && plain.filter((one) => one === name).length === 1;
-  const taken = new Set(plain.filter(isOwn));
-  const named = nodes.map((node, index) => {
-    const own = plain[index] ?? '';
-    const name = isOwn(own) ? own : derivePeerName(node.clusterAddress, taken);
-    taken.add(name);
+  const sanitisedNames = nodes.map(({ name }) => sanitiseConfigName(name));
+  const isUnique = (name: string): boolean => name !== '' && sanitisedNames.filter((one) => one === name).length === 1;
+  const usedNames = new Set(sanitisedNames.filter(isUnique));
+  const namedNodes = nodes.map((node, index) => {
+    const sanitisedName = sanitisedNames[index] ?? '';
+    const name = isUnique(sanitisedName) ? sanitisedName : derivePeerName(node.clusterAddress, usedNames);
+    usedNames.add(name);
     return { ...node, name };
   });
-  return named.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+  return namedNodes.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
 }
 
 /**
  * Derives a recognisable name for a server that has no usable one: its host, plus the port if the host is this machine
  * (a tunnel) or the name is taken.
  */
-export function derivePeerName(address: string, taken: ReadonlySet<string>): string {
+export function derivePeerName(address: string, usedNames: ReadonlySet<string>): string {
   const host = extractAddressHost(address);
   const names = [...(isLoopbackHost(host) ? [] : [host]), extractHostAndPort(address)].map(sanitiseConfigName);
-  let name = names.find((one) => one !== '' && !taken.has(one));
-  for (let number = taken.size + 1; name === undefined; number += 1) {
-    if (!taken.has(`peer-${number}`)) name = `peer-${number}`;
+  let name = names.find((one) => one !== '' && !usedNames.has(one));
+  for (let number = usedNames.size + 1; name === undefined; number += 1) {
+    if (!usedNames.has(`peer-${number}`)) name = `peer-${number}`;
   }
   return name;
 }
@@ -119,10 +120,10 @@ export const extractHostAndPort = (address: string): string => address.replace(/
  * Returns the response data, or `{}` if the request is denied or the storage lacks the endpoint.
  * @throws QuorateError `sealed`.
  */
-function readOptionalPayload(reply: VaultResponse): Readonly<Record<string, unknown>> {
-  if (reply.status === 503)
+function readOptionalPayload(response: VaultResponse): Readonly<Record<string, unknown>> {
+  if (response.status === 503)
     throw new QuorateError('sealed', 'the cluster was sealed while its members were being listed');
-  return reply.status === 200 ? getResponseData(reply) : {};
+  return response.status === 200 ? getResponseData(response) : {};
 }
 
 function parseHaNodes({ nodes }: Readonly<Record<string, unknown>>): HaNode[] {

@@ -39,41 +39,43 @@ type UsableEndpoint = Extract<ProbedEndpoint, { readonly usable: true }>;
 export async function locatePeers(
   nodes: readonly ClusterMember[],
   { given, seed }: { readonly given: readonly PeerEndpoint[]; readonly seed: readonly PeerEndpoint[] },
-  ask: (place: PeerEndpoint) => Promise<ProbedEndpoint>,
+  probe: (endpoint: PeerEndpoint) => Promise<ProbedEndpoint>,
 ): Promise<PeerDiscoveryResult> {
-  const settled = new Map<ClusterMember, LocatedPeer>();
+  const locatedPeers = new Map<ClusterMember, LocatedPeer>();
   const refused: { address: string; why: string }[] = [];
-  const unclear: UsableEndpoint[] = [];
-  const open = (): readonly ClusterMember[] => nodes.filter((node) => !settled.has(node));
-  const take = async (place: PeerEndpoint): Promise<void> => {
-    const answer = await ask(place);
-    if (!answer.usable) {
-      refused.push({ address: place.address, why: answer.why });
+  const unmatched: UsableEndpoint[] = [];
+  const listUnlocatedNodes = (): readonly ClusterMember[] => nodes.filter((node) => !locatedPeers.has(node));
+  const probeAndMatch = async (endpoint: PeerEndpoint): Promise<void> => {
+    const result = await probe(endpoint);
+    if (!result.usable) {
+      refused.push({ address: endpoint.address, why: result.why });
       return;
     }
-    const node = findProbedMember(nodes, answer);
-    if (node === undefined) unclear.push(answer);
-    else if (!settled.has(node)) settled.set(node, { name: node.name, ...answer.place });
+    const node = findProbedMember(nodes, result);
+    if (node === undefined) unmatched.push(result);
+    else if (!locatedPeers.has(node)) locatedPeers.set(node, { name: node.name, ...result.place });
   };
 
-  for (const place of given) await take(place);
+  for (const endpoint of given) await probeAndMatch(endpoint);
   const advertised = new Map<ClusterMember, ProbedEndpoint>();
-  if (open().length !== unclear.length) {
-    for (const node of open())
-      if (hasUniqueAddress(nodes, node)) advertised.set(node, await ask({ address: node.address }));
-    matchByCertificate(unclear, advertised, settled);
-    for (const [node, answer] of advertised) {
-      if (!settled.has(node) && answer.usable) settled.set(node, { name: node.name, ...answer.place });
+  if (listUnlocatedNodes().length !== unmatched.length) {
+    for (const node of listUnlocatedNodes())
+      if (hasUniqueAddress(nodes, node)) advertised.set(node, await probe({ address: node.address }));
+    matchByCertificate(unmatched, advertised, locatedPeers);
+    for (const [node, result] of advertised) {
+      if (!locatedPeers.has(node) && result.usable) locatedPeers.set(node, { name: node.name, ...result.place });
     }
   }
-  if (open().length > unclear.length || nodes.length === 0) {
-    const known = new Set([...settled.values(), ...unclear.map(({ place }) => place)].map(({ address }) => address));
-    for (const place of seed) if (!known.has(place.address)) await take(place);
+  if (listUnlocatedNodes().length > unmatched.length || nodes.length === 0) {
+    const knownAddresses = new Set(
+      [...locatedPeers.values(), ...unmatched.map(({ place }) => place)].map(({ address }) => address),
+    );
+    for (const endpoint of seed) if (!knownAddresses.has(endpoint.address)) await probeAndMatch(endpoint);
   }
-  const extra = matchByElimination(open(), unclear, settled);
+  const extraPeers = matchByElimination(listUnlocatedNodes(), unmatched, locatedPeers);
   return {
-    found: [...nodes.flatMap((node) => settled.get(node) ?? []), ...extra],
-    lost: open().map((node) => ({ node, why: explainUnreachable(nodes, node, advertised.get(node)) })),
+    found: [...nodes.flatMap((node) => locatedPeers.get(node) ?? []), ...extraPeers],
+    lost: listUnlocatedNodes().map((node) => ({ node, why: explainUnreachable(nodes, node, advertised.get(node)) })),
     refused,
   };
 }
@@ -99,24 +101,24 @@ function hasUniqueAddress(
 
 /** Matches addresses to nodes by TLS certificate, which works if every server has a distinct one. */
 function matchByCertificate(
-  unclear: UsableEndpoint[],
+  unmatched: UsableEndpoint[],
   advertised: ReadonlyMap<ClusterMember, ProbedEndpoint>,
-  settled: Map<ClusterMember, LocatedPeer>,
+  locatedPeers: Map<ClusterMember, LocatedPeer>,
 ): void {
-  for (const one of unclear.splice(0)) {
-    const same = [...advertised].filter(
-      ([node, answer]) => answer.usable && answer.certificate === one.certificate && !settled.has(node),
+  for (const endpoint of unmatched.splice(0)) {
+    const candidates = [...advertised].filter(
+      ([node, result]) => result.usable && result.certificate === endpoint.certificate && !locatedPeers.has(node),
     );
-    const [first] = same;
+    const [first] = candidates;
     if (first === undefined) {
-      unclear.push(one);
-    } else if (same.length === 1) {
-      settled.set(first[0], { name: first[0].name, ...one.place });
+      unmatched.push(endpoint);
+    } else if (candidates.length === 1) {
+      locatedPeers.set(first[0], { name: first[0].name, ...endpoint.place });
     } else {
-      const names = same.map(([{ name }]) => name).join(' or ');
+      const names = candidates.map(([{ name }]) => name).join(' or ');
       throw new QuorateError(
         'preflight-failed',
-        `cannot identify the peer at ${one.place.address}: it may be ${names}`,
+        `cannot identify the peer at ${endpoint.place.address}: it may be ${names}`,
         {
           hint: 'Give the addresses of all peers, each with --address.',
         },
@@ -130,40 +132,40 @@ function matchByCertificate(
  * unknown, so names are derived from the addresses.
  */
 function matchByElimination(
-  open: readonly ClusterMember[],
-  unclear: readonly UsableEndpoint[],
-  settled: Map<ClusterMember, LocatedPeer>,
+  unlocatedNodes: readonly ClusterMember[],
+  unmatched: readonly UsableEndpoint[],
+  locatedPeers: Map<ClusterMember, LocatedPeer>,
 ): LocatedPeer[] {
-  const [node] = open;
-  const [only] = unclear;
-  if (node !== undefined && only !== undefined && open.length === 1 && unclear.length === 1) {
-    settled.set(node, { name: node.name, ...only.place });
+  const [node] = unlocatedNodes;
+  const [endpoint] = unmatched;
+  if (node !== undefined && endpoint !== undefined && unlocatedNodes.length === 1 && unmatched.length === 1) {
+    locatedPeers.set(node, { name: node.name, ...endpoint.place });
     return [];
   }
-  const names = new Set([...settled.values()].map(({ name }) => name));
-  const named = unclear.map(({ place }) => {
+  const names = new Set([...locatedPeers.values()].map(({ name }) => name));
+  const namedPeers = unmatched.map(({ place }) => {
     const name = derivePeerName(place.address, names);
     names.add(name);
     return { name, ...place };
   });
-  if (open.length === unclear.length) {
-    for (const [index, one] of open.entries()) {
-      const found = named[index];
-      if (found !== undefined) settled.set(one, found);
+  if (unlocatedNodes.length === unmatched.length) {
+    for (const [index, member] of unlocatedNodes.entries()) {
+      const peer = namedPeers[index];
+      if (peer !== undefined) locatedPeers.set(member, peer);
     }
     return [];
   }
-  return named;
+  return namedPeers;
 }
 
 function explainUnreachable(
   nodes: readonly ClusterMember[],
   node: ClusterMember,
-  asked: ProbedEndpoint | undefined,
+  probeResult: ProbedEndpoint | undefined,
 ): string {
   if (node.address === undefined) return 'the peer is sealed or down, and advertises no API address';
   if (!hasUniqueAddress(nodes, node)) return `the peer advertises ${node.address}, which other peers also advertise`;
-  return asked?.usable === false ? `${node.address}: ${asked.why}` : `${node.address} was not contacted`;
+  return probeResult?.usable === false ? `${node.address}: ${probeResult.why}` : `${node.address} was not contacted`;
 }
 
 /**

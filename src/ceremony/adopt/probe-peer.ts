@@ -31,19 +31,19 @@ export async function probePeerAddress(
   clusterId: string,
   signal: AbortSignal,
 ): Promise<PeerProbeResult> {
-  const no = (why: string, wrongName = false): PeerProbeResult => ({ usable: false, why, wrongName });
+  const unusable = (why: string, wrongName = false): PeerProbeResult => ({ usable: false, why, wrongName });
   try {
     const seal = await peer.sealStatus({ signal });
-    if (!seal.initialised) return no('the server at this address has not joined a cluster yet');
+    if (!seal.initialised) return unusable('the server at this address has not joined a cluster yet');
     const certificate = omitUndefined({ certificate: peer.certificate });
     if (seal.sealed) return { usable: true, sealed: true, leads: false, ...certificate };
-    if (seal.clusterId !== clusterId) return no('the server at this address belongs to another cluster');
+    if (seal.clusterId !== clusterId) return unusable('the server at this address belongs to another cluster');
     const leads = new Set<boolean>();
     for (let index = 0; index < LOAD_BALANCER_PROBE_COUNT; index += 1) {
       peer.reconnect();
       leads.add((await peer.leader({ signal })).isSelf);
     }
-    if (leads.size > 1) return no('several servers respond at this address, so it is a load balancer');
+    if (leads.size > 1) return unusable('several servers respond at this address, so it is a load balancer');
     const clusterAddress = await fetchClusterAddress(peer, session, signal);
     return {
       usable: true,
@@ -54,7 +54,7 @@ export async function probePeerAddress(
     };
   } catch (error) {
     rethrowUnexpected(error);
-    return no(error.message, error.code === 'server-identity');
+    return unusable(error.message, error.code === 'server-identity');
   }
 }
 
@@ -63,17 +63,17 @@ export async function probePeerAddress(
  * the active node (OpenBao 2.7.2, Vault 1.14.0).
  */
 async function fetchClusterAddress(peer: Peer, session: PeerSession, signal: AbortSignal): Promise<string | undefined> {
-  const there = session.at(peer);
+  const peerSession = session.at(peer);
   try {
-    const reply = await there.inNamespace('').request(...apiCall('readServerConfig'), undefined, { signal });
-    const { cluster_addr: address } = getResponseData(reply);
-    return reply.status === 200 && typeof address === 'string' && address !== ''
+    const response = await peerSession.inNamespace('').request(...apiCall('readServerConfig'), undefined, { signal });
+    const { cluster_addr: address } = getResponseData(response);
+    return response.status === 200 && typeof address === 'string' && address !== ''
       ? extractHostAndPort(address)
       : undefined;
   } catch (error) {
     if (isQuorateError(error, 'server-redirect')) return undefined;
     throw error;
   } finally {
-    there.close();
+    peerSession.close();
   }
 }

@@ -34,7 +34,7 @@ export const acceptFailedCheckOptions = {
 } as const;
 
 /** The option that names the folder for remote custodians' invitations and receipts. */
-export const remoteExchangeFolderOption = {
+export const remoteFolderOption = {
   remote: {
     value: 'DIR',
     formerly: 'apart',

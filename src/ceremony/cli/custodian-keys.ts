@@ -148,9 +148,10 @@ async function unlockWithPassphrase(
   question: string,
 ): Promise<UnlockedCustodianKey> {
   const { unlockCustodianKey } = await loadKeyCode();
-  const given = await readPassphraseOption(context.cwd, options);
-  for (let triesLeft = given === undefined ? MAX_PASSPHRASE_TRIES : 1; triesLeft > 0; triesLeft -= 1) {
-    const passphrase = given ?? (await context.prompts.secret(question, { instead: '--passphrase-file FILE' }));
+  const suppliedPassphrase = await readPassphraseOption(context.cwd, options);
+  for (let triesLeft = suppliedPassphrase === undefined ? MAX_PASSPHRASE_TRIES : 1; triesLeft > 0; triesLeft -= 1) {
+    const passphrase =
+      suppliedPassphrase ?? (await context.prompts.secret(question, { instead: '--passphrase-file FILE' }));
     const key = await unlockCustodianKey(file, passphrase).finally(() => {
       passphrase.wipe();
     });
@@ -167,19 +168,19 @@ async function unlockWithAge(
   identity: CustodianIdentity,
   file: Uint8Array,
 ): Promise<UnlockedCustodianKey | undefined> {
-  const { QUORATE_AGE_IDENTITY: named = '' } = context.env;
-  const identityFiles = named === '' ? (identity['age-identities'] ?? []) : [resolve(context.cwd, named)];
+  const { QUORATE_AGE_IDENTITY: identityPath = '' } = context.env;
+  const identityFiles = identityPath === '' ? (identity['age-identities'] ?? []) : [resolve(context.cwd, identityPath)];
   // age fails on a missing file even when another one would do.
-  const present = identityFiles.filter((path) => existsSync(path));
-  if (present.length === 0) {
-    const missing =
+  const existingFiles = identityFiles.filter((path) => existsSync(path));
+  if (existingFiles.length === 0) {
+    const problem =
       identityFiles.length === 0 ? 'no age identity file is configured' : `${identityFiles.join(', ')} is missing`;
-    throw new QuorateError('key-unusable', `the custodian key is encrypted with age, and ${missing}`, {
+    throw new QuorateError('key-unusable', `the custodian key is encrypted with age, and ${problem}`, {
       hint: 'Set QUORATE_AGE_IDENTITY to your age identity file or SSH private key.',
     });
   }
   const [{ age }, { unlockCustodianKey }] = await Promise.all([context.programs(), loadKeyCode()]);
-  const plaintext = await age.decrypt(file, present, context.signal);
+  const plaintext = await age.decrypt(file, existingFiles, context.signal);
   try {
     return await plaintext.expose((bytes) => unlockCustodianKey(bytes));
   } finally {

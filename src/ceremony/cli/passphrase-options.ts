@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../cli/command.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
+import { readSecretFromFd, readSecretFile } from '../../core/files/files.ts';
 import type { Secret } from '../../core/secret.ts';
 
 export const passphraseOptions = {
@@ -22,5 +22,5 @@ export async function readPassphraseOption(cwd: string, values: PassphraseOption
     throw new QuorateError('usage', '--passphrase-file and --passphrase-fd cannot be used together');
   if (!/^\d{1,4}$/.test(descriptor))
     throw new QuorateError('usage', '--passphrase-fd takes the number of an open descriptor');
-  return readSecretDescriptor(Number(descriptor));
+  return readSecretFromFd(Number(descriptor));
 }

@@ -21,19 +21,19 @@ export async function runRestartCommand(
   context.prompts.quiet(false);
   try {
     const job = await context.startJob({ command: ['/bin/sh', '-c', `${REDIRECTIONS}\n${line}`], env, cwd: folder });
-    const limit = AbortSignal.any([context.signal, AbortSignal.timeout(RESTART_COMMAND_TIMEOUT_MS)]);
+    const stopSignal = AbortSignal.any([context.signal, AbortSignal.timeout(RESTART_COMMAND_TIMEOUT_MS)]);
     const terminate = (): void => {
       job.kill('SIGTERM');
     };
-    limit.addEventListener('abort', terminate, { once: true });
+    stopSignal.addEventListener('abort', terminate, { once: true });
     const status = toShellExitStatus(await job.ended);
-    limit.removeEventListener('abort', terminate);
+    stopSignal.removeEventListener('abort', terminate);
     if (context.signal.aborted) throw new QuorateError('cancelled', 'interrupted during the restart command');
     if (status === 0) return;
-    const how = limit.aborted
+    const failure = stopSignal.aborted
       ? `did not exit within ${RESTART_COMMAND_TIMEOUT_MS / 60_000} minutes`
       : `exited with status ${status}`;
-    throw new QuorateError('program-failed', `the restart command for ${peer} ${how}`, {
+    throw new QuorateError('program-failed', `the restart command for ${peer} ${failure}`, {
       hint: `Restart no other peer. The restart command's output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony.`,
     });
   } finally {

@@ -28,14 +28,14 @@ export interface ShareDecryptionTestPrompts {
   adviseAbsent(holders: readonly string[]): void;
 }
 
-/** @param open decrypts an issued share, or returns one that a lab's init issued in plaintext. */
+/** @param decryptShare decrypts an issued share, or returns one that a lab's init issued in plaintext. */
 export function createShareDecryptionTestPrompts(
   context: CommandContext,
-  open: (issued: IssuedShare) => Promise<Secret>,
+  decryptShare: (issued: IssuedShare) => Promise<Secret>,
   options: { readonly isResumable: boolean; readonly isEncrypted: (message: Uint8Array) => boolean },
 ): ShareDecryptionTestPrompts {
   const { prompts, output } = context;
-  const absent = new Set<string>();
+  const remoteHolders = new Set<string>();
   let advice: string | undefined;
   const explain = (text: string): void => {
     printIndented(output, text);
@@ -43,7 +43,7 @@ export function createShareDecryptionTestPrompts(
 
   async function proveHere(issued: IssuedShare, how: string): Promise<ShareDecryptionConfirmation> {
     const { fingerprintShare, parseShare } = await import('../shares/share.ts');
-    const text = await open(issued);
+    const text = await decryptShare(issued);
     try {
       const share = parseShare(text, { single: issued.single });
       try {
@@ -71,7 +71,7 @@ export function createShareDecryptionTestPrompts(
     return { x, salt, sha256, how: "proof of decryption from the custodian's own machine" };
   }
 
-  async function chooseWay(issued: IssuedShare): Promise<'here' | 'elsewhere'> {
+  async function chooseLocation(issued: IssuedShare): Promise<'here' | 'elsewhere'> {
     const canGoRemote = options.isResumable && issued.canGoRemote === true;
     if (advice === undefined) {
       advice = canGoRemote ? REMOTE_ADVICE : NO_REMOTE_ADVICE;
@@ -80,7 +80,7 @@ export function createShareDecryptionTestPrompts(
     }
     output.say();
     output.say(`${issued.holder}   ${formatRelativePath(context.cwd, issued.file)}`);
-    const way = await prompts.choose<'here' | 'elsewhere' | 'stop'>(
+    const location = await prompts.choose<'here' | 'elsewhere' | 'stop'>(
       `${issued.holder}, where will you decrypt your share to verify it?`,
       [
         { name: 'here, with gpg', value: 'here' },
@@ -88,7 +88,7 @@ export function createShareDecryptionTestPrompts(
         ...(canGoRemote ? [{ name: '(stop, to continue with remote custodians)', value: 'stop' } as const] : []),
       ],
     );
-    if (way !== 'stop') return way;
+    if (location !== 'stop') return location;
     throw new QuorateError(
       'ceremony-interrupted',
       'the ceremony was stopped so that it can be resumed with remote custodians',
@@ -102,16 +102,16 @@ export function createShareDecryptionTestPrompts(
     async prove(issued) {
       if (!options.isEncrypted(issued.ciphertext)) return proveHere(issued, 'read in plaintext');
       for (;;) {
-        const isHere = (await chooseWay(issued)) === 'here';
+        const isHere = (await chooseLocation(issued)) === 'here';
         try {
           const proof = await (isHere
             ? proveHere(issued, 'decrypted with gpg at the ceremony')
             : proveElsewhere(issued));
           if (proof === undefined) continue;
-          const other = issued.taken.get(proof.x);
-          if (other !== undefined)
-            throw new QuorateError('share-owner', `that is ${other}'s share, which is already verified`);
-          if (!isHere) absent.add(issued.holder);
+          const otherHolder = issued.taken.get(proof.x);
+          if (otherHolder !== undefined)
+            throw new QuorateError('share-owner', `that is ${otherHolder}'s share, which is already verified`);
+          if (!isHere) remoteHolders.add(issued.holder);
           return proof;
         } catch (error) {
           if (!(error instanceof QuorateError) || NON_RETRYABLE_CODES.has(error.code)) throw error;
@@ -120,10 +120,10 @@ export function createShareDecryptionTestPrompts(
       }
     },
     adviseAbsent(holders) {
-      const names = holders.filter((holder) => absent.has(holder));
+      const names = holders.filter((holder) => remoteHolders.has(holder));
       if (names.length === 0) return;
       explain(`${names.join(', ')} verified their share on another machine. ${advice ?? ''}`);
-      absent.clear();
+      remoteHolders.clear();
     },
   };
 }

@@ -13,13 +13,13 @@ const MAX_STATUS_CHARACTERS = 14;
 export function formatShareProgressTable(peers: SharePromptDetails['peers'], label = 'shares'): string[] {
   const isReason = (status: string): boolean => status.length > MAX_STATUS_CHARACTERS;
   const rows = peers.map(({ name, status }) => [name, isReason(status) ? 'left out' : status] as const);
-  const across = formatTable([
+  const horizontalTable = formatTable([
     ['  '.padEnd(label.length + 2), ...rows.map(([name]) => name)],
-    [`  ${label}`, ...rows.map(([, word]) => word)],
+    [`  ${label}`, ...rows.map(([, statusText]) => statusText)],
   ]);
-  const table = across.every((line) => line.length <= TABLE_WIDTH_COLUMNS)
-    ? across
-    : formatTable(rows.map(([name, word]) => [`  ${name}`, word]));
+  const table = horizontalTable.every((line) => line.length <= TABLE_WIDTH_COLUMNS)
+    ? horizontalTable
+    : formatTable(rows.map(([name, statusText]) => [`  ${name}`, statusText]));
   const reasons = peers.filter(({ status }) => isReason(status));
   return [
     ...table,

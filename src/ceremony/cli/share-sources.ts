@@ -4,7 +4,7 @@ import { selectShareByNumber } from '../shares/share.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { announceGpgPrompt, type PassphrasePromptDetails } from '../../cli/terminal/passphrase-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
+import { readFileWithLimit, readSecretFromFd, readSecretFile } from '../../core/files/files.ts';
 import type { GpgOptions } from '../../core/programs/gpg.ts';
 import type { ExternalPrograms } from '../../core/programs/external-programs.ts';
 import { Secret } from '../../core/secret.ts';
@@ -56,10 +56,10 @@ export async function readShareSource(
   options: GpgOptions,
 ): Promise<Secret> {
   if (source.kind === 'descriptor') {
-    return decryptIfPgp(await readSecretDescriptor(source.descriptor, RAW_BYTES), gpg, options);
+    return decryptIfPgp(await readSecretFromFd(source.descriptor, RAW_BYTES), gpg, options);
   }
   const { path, number } = parseSharePath(resolve(cwd, source.path));
-  const given = await readSecretFile(path, RAW_BYTES).catch(async (error: unknown) => {
+  const contents = await readSecretFile(path, RAW_BYTES).catch(async (error: unknown) => {
     if (!isQuorateError(error, 'file-mode')) throw error;
     // An encrypted share may have any file mode: only its custodian can decrypt it.
     const bytes = await readFileWithLimit(path, 64 << 10);
@@ -70,7 +70,7 @@ export async function readShareSource(
     }
     throw error;
   });
-  const text = await decryptIfPgp(given, gpg, options);
+  const text = await decryptIfPgp(contents, gpg, options);
   if (number === undefined) return text;
   try {
     return selectShareByNumber(text, number);
@@ -121,14 +121,14 @@ export async function readShareFromPromptedPath(
 export function disableTerminalEchoExceptForGpg(
   context: Pick<CommandContext, 'prompts' | 'output'>,
   gpg: ExternalPrograms['gpg'],
-  use: PassphrasePromptDetails = { object: 'your share' },
+  promptDetails: PassphrasePromptDetails = { object: 'your share' },
 ): ExternalPrograms['gpg'] {
   const { prompts } = context;
   prompts.quiet(true);
   return {
     ...gpg,
     async decrypt(message, options) {
-      announceGpgPrompt(context, use);
+      announceGpgPrompt(context, promptDetails);
       prompts.quiet(false);
       try {
         return await gpg.decrypt(message, options);

@@ -44,10 +44,10 @@ export function createTerminalParticipantPrompts(
   const { prompts, output, signal } = context;
   const sources = [...(options.sources ?? [])];
   prompts.quiet(true);
-  const gpgFor = (use: PassphrasePromptDetails): ExternalPrograms['gpg'] =>
+  const createGpg = (promptDetails: PassphrasePromptDetails): ExternalPrograms['gpg'] =>
     makeCancelRetryable(
       context,
-      withCustodianKey(context, disableTerminalEchoExceptForGpg(context, programs.gpg, use)),
+      withCustodianKey(context, disableTerminalEchoExceptForGpg(context, programs.gpg, promptDetails)),
     );
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
@@ -56,66 +56,78 @@ export function createTerminalParticipantPrompts(
 
   const proofs = createShareDecryptionTestPrompts(
     context,
-    ({ ciphertext, holder }) => open(ciphertext, { owner: holder, object: 'the new share' }, holder),
+    ({ ciphertext, holder }) => decryptMessage(ciphertext, { owner: holder, object: 'the new share' }, holder),
     // A rehearsal's cluster is gone once the rehearsal stops.
     { isResumable: options.homes === undefined, isEncrypted: (message) => programs.gpg.isMessage(message) },
   );
-  let headed = false;
+  let isHeadingShown = false;
 
   async function askShare(request: SharePromptDetails): Promise<ShareInput | null> {
     output.say();
-    if (!headed) {
+    if (!isHeadingShown) {
       output.say(output.paint.strong(formatClusterAndThresholdHeading(request)));
       output.say();
     }
-    headed = true;
+    isHeadingShown = true;
     if (request.peers.length > 0) for (const line of [...formatShareProgressTable(request.peers), '']) output.say(line);
-    const which = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
-    const number = `${which.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
+    const shareLabel = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
+    const promptLabel = `${shareLabel.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
     for (;;) {
-      const who = await askWho(request, number);
+      const who = await askCustodian(request, promptLabel);
       if (who === STOP) return null;
-      const named = omitUndefined({ who });
+      const holderField = omitUndefined({ who });
       const text = await prompts.secret(
-        `${who === undefined ? number : `${who}, your ${which}`} (hidden; leave it empty to give a file)`,
+        `${who === undefined ? promptLabel : `${who}, your ${shareLabel}`} (hidden; leave it empty to give a file)`,
         { instead: '--share-file FILE' },
       );
-      if (text.length > 0) return { ...named, text };
+      if (text.length > 0) return { ...holderField, text };
       const issued = who === undefined ? undefined : request.issued?.get(who);
       const expects = { path: context.cwd };
       const file =
         issued === undefined
           ? await prompts.text("File with the share, or the custodian's PGP file (empty: neither)", { expects })
-          : await prompts.text(`File with the ${which.replace(/^.* /, '')}`, {
+          : await prompts.text(`File with the ${shareLabel.replace(/^.* /, '')}`, {
               expects,
               initial: formatRelativePath(context.cwd, issued),
             });
       if (file !== '') {
-        const gpg = gpgFor({ owner: who, object: `the ${which}` });
-        return { ...named, text: await readShareFromPromptedPath(context, gpg, file, gpgOptions(who)) };
+        const gpg = createGpg({ owner: who, object: `the ${shareLabel}` });
+        return { ...holderField, text: await readShareFromPromptedPath(context, gpg, file, gpgOptions(who)) };
       }
       if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
     }
   }
 
   /** Asks which custodian submits next, so that a mixed-up share card can be reported with its owner's name. */
-  async function askWho(request: SharePromptDetails, number: string): Promise<string | undefined | typeof STOP> {
+  async function askCustodian(
+    request: SharePromptDetails,
+    promptLabel: string,
+  ): Promise<string | undefined | typeof STOP> {
     const holders = request.holders ??
       options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
-    const left = holders.filter((holder) => !request.present.includes(holder));
-    if (left.length === 0) return undefined;
-    proofs.adviseAbsent(left);
-    const chosen = await prompts.choose<string | typeof OTHER_CUSTODIAN | typeof STOP>(`${number}: who submits it?`, [
-      ...left.map((holder) => ({ name: holder, value: holder })),
-      { name: '(somebody else)', value: OTHER_CUSTODIAN },
-      { name: '(nobody: stop here)', value: STOP },
-    ]);
+    const remainingHolders = holders.filter((holder) => !request.present.includes(holder));
+    if (remainingHolders.length === 0) return undefined;
+    proofs.adviseAbsent(remainingHolders);
+    const chosen = await prompts.choose<string | typeof OTHER_CUSTODIAN | typeof STOP>(
+      `${promptLabel}: who submits it?`,
+      [
+        ...remainingHolders.map((holder) => ({ name: holder, value: holder })),
+        { name: '(somebody else)', value: OTHER_CUSTODIAN },
+        { name: '(nobody: stop here)', value: STOP },
+      ],
+    );
     return chosen === OTHER_CUSTODIAN ? undefined : chosen;
   }
 
   /** Decrypts a message with the custodian key or gpg. Plaintext, which a lab's init issues, is returned unchanged. */
-  async function open(message: Uint8Array, use: PassphrasePromptDetails, who?: string): Promise<Secret> {
-    return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
+  async function decryptMessage(
+    message: Uint8Array,
+    promptDetails: PassphrasePromptDetails,
+    who?: string,
+  ): Promise<Secret> {
+    return programs.gpg.isMessage(message)
+      ? createGpg(promptDetails).decrypt(message, gpgOptions(who))
+      : new Secret(message);
   }
 
   return {
@@ -129,7 +141,7 @@ export function createTerminalParticipantPrompts(
       const source = sources.shift();
       if (source === undefined) return prompts.interactive ? askShare(request) : null;
       const object = source.kind === 'file' ? source.path : 'the share';
-      const gpg = gpgFor({ owner: 'the custodian', object });
+      const gpg = createGpg({ owner: 'the custodian', object });
       return { text: await readShareSource(context, gpg, source, gpgOptions(undefined)) };
     },
 
@@ -142,10 +154,12 @@ export function createTerminalParticipantPrompts(
 
     prove: (issued) => proofs.prove(issued),
 
-    async decrypt(what, message) {
-      output.say(`  Reading ${what}`);
-      const isSlip = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
-      return retryIfUserConfirms(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
+    async decrypt(label, message) {
+      output.say(`  Reading ${label}`);
+      const isRetryable = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
+      return retryIfUserConfirms(context, isRetryable, () =>
+        decryptMessage(message, { owner: 'the administrator', object: label }),
+      );
     },
 
     async newPassword(question) {
@@ -181,19 +195,22 @@ export function createTerminalParticipantPrompts(
       return answers;
     },
 
-    async acceptException(question, typed) {
+    async acceptException(question, confirmationText) {
       if (!prompts.interactive) return false;
       const check = (text: string): true | string =>
-        ['', typed].includes(text.trim()) || `Type exactly: ${typed} (leave empty to decline)`;
-      const expects = { answers: [typed] };
-      return (await prompts.text(`${question} Type ${typed} to continue:`, { check, expects })) === typed;
+        ['', confirmationText].includes(text.trim()) || `Type exactly: ${confirmationText} (leave empty to decline)`;
+      const expects = { answers: [confirmationText] };
+      return (
+        (await prompts.text(`${question} Type ${confirmationText} to continue:`, { check, expects })) ===
+        confirmationText
+      );
     },
 
     async foreignProgress(peer, status) {
-      const found = `${peer}: ${status.progress} of ${status.threshold} shares were already submitted`;
+      const question = `${peer}: ${status.progress} of ${status.threshold} shares were already submitted`;
       if (options.reset === true) return 'reset';
       if (!prompts.interactive) return 'go on';
-      return prompts.choose(found, [
+      return prompts.choose(question, [
         { name: 'continue with those shares', value: 'go on' },
         { name: 'discard those shares, and start from zero', value: 'reset' },
       ]);

@@ -27,18 +27,18 @@ export const FAILOVER_ERROR_CODES = new Set<string>([
 
 /**
  * Waits for a peer to become the active node, which can take some seconds after an unseal or a failover.
- * @param hopeful reports whether an election is still possible, given the peers' statuses.
+ * @param isElectionPossible reports whether an election is still possible, given the peers' statuses.
  * @returns undefined if no peer becomes active in time.
  * @throws QuorateError `rate-limited` if a quota blocked a peer's status request.
  */
 export async function waitForActivePeer(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
-  hopeful: (surveys: readonly PeerStatus[]) => boolean = () => true,
+  isElectionPossible: (statuses: readonly PeerStatus[]) => boolean = () => true,
 ): Promise<Peer | undefined> {
   const isActive = ({ state }: PeerStatus): boolean => state === 'active';
   const statuses = await pollUntil(
     () => fetchClusterStatus(run),
-    (found) => found.some(isActive) || !hopeful(found),
+    (latest) => latest.some(isActive) || !isElectionPossible(latest),
     { timeoutMs: ELECTION_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal },
   );
   const active = statuses.find(isActive);
@@ -49,8 +49,8 @@ export async function waitForActivePeer(
 }
 
 /** Predicate for `waitForActivePeer`: newly unsealed peers elect a leader within seconds, sealed peers never do. */
-export function hasUnsealedStandby(surveys: readonly PeerStatus[]): boolean {
-  return surveys.some(({ state }) => state === 'standby');
+export function hasUnsealedStandby(statuses: readonly PeerStatus[]): boolean {
+  return statuses.some(({ state }) => state === 'standby');
 }
 
 /**
@@ -73,30 +73,30 @@ export async function requireRaftLeader({
   signal,
 }: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
   const start = Date.now();
-  let limited: QuorateError | undefined;
-  const ask = async (peer: Peer): Promise<boolean | undefined> => {
+  let rateLimitError: QuorateError | undefined;
+  const queryIsLeader = async (peer: Peer): Promise<boolean | undefined> => {
     try {
       return (await peer.leader({ signal, timeout: STATUS_TIMEOUT_MS })).isSelf;
     } catch (error) {
       rethrowUnexpected(error);
-      if (error.code === 'rate-limited') limited = error;
+      if (error.code === 'rate-limited') rateLimitError = error;
       // The server is sealed or not responding.
       return undefined;
     }
   };
   for (;;) {
-    const says = await Promise.all(cluster.peers.map(ask));
-    const peer = cluster.peers[says.indexOf(true)];
+    const leaderFlags = await Promise.all(cluster.peers.map(queryIsLeader));
+    const peer = cluster.peers[leaderFlags.indexOf(true)];
     if (peer !== undefined) return peer;
     // A newly unsealed peer may refuse requests at first. If no peer responds for a while, none can be elected.
     if (
       Date.now() - start >
-      (says.every((one) => one === undefined) ? NO_RESPONSE_TIMEOUT_MS : RESTART_ELECTION_TIMEOUT_MS)
+      (leaderFlags.every((one) => one === undefined) ? NO_RESPONSE_TIMEOUT_MS : RESTART_ELECTION_TIMEOUT_MS)
     )
       break;
     await sleep(POLL_INTERVAL_MS, undefined, { signal });
   }
-  if (limited !== undefined) throw limited;
+  if (rateLimitError !== undefined) throw rateLimitError;
   throw new QuorateError('not-ready', 'the cluster has no active node', {
     hint: 'Unseal the cluster before its namespaces. Check the peers with quorate status.',
   });
@@ -152,12 +152,12 @@ export class ActiveNodeSession {
    * @throws QuorateError `leader-changed`, as `check` does.
    */
   async untilSteady(run: Pick<CeremonyContext, 'signal' | 'people'>): Promise<void> {
-    const steadyFrom = Date.now() + MIN_LEADER_TENURE_MS - getMsSinceBecameActiveNode(this.#activeTime);
-    if (Date.now() < steadyFrom) {
+    const stableAt = Date.now() + MIN_LEADER_TENURE_MS - getMsSinceBecameActiveNode(this.#activeTime);
+    if (Date.now() < stableAt) {
       const seconds = MIN_LEADER_TENURE_MS / 1000;
       run.people.say(`  ${this.peer.name} was just elected. Waiting until it has been active for ${seconds} seconds.`);
     }
-    while (Date.now() < steadyFrom) {
+    while (Date.now() < stableAt) {
       await this.check(run);
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }

@@ -53,7 +53,7 @@ export const releaseLockStep: CeremonyStep = withLockReleaseOnError({
   title: 'release the ceremony lock',
   who: 'administrator',
   done: (run) => withLeaderRetry(run, async (session) => !(await holdsCeremonyLock(run, session))),
-  run: (run) => withLeaderRetry(run, (session, isRepeat) => releaseAndRecordLock(run, session, isRepeat)),
+  run: (run) => withLeaderRetry(run, (session, isRetry) => releaseAndRecordLock(run, session, isRetry)),
 });
 
 /**
@@ -67,22 +67,22 @@ export function withLockReleaseOnError(
 ): CeremonyStep {
   return {
     ...step,
-    async guard(interrupted, work) {
+    async guard(context, work) {
       try {
         await work();
       } catch (error) {
-        const run = createUninterruptibleContext(interrupted);
+        const run = createUninterruptibleContext(context);
         if (isQuorateError(error, 'deadline-passed')) await cancelOperationsAfterTimeout(run);
         if (!isLockRecordedAsHeld(run)) throw error;
         try {
           if (await isClean(run))
-            await withLeaderRetry(run, (session, isRepeat) => releaseAndRecordLock(run, session, isRepeat));
+            await withLeaderRetry(run, (session, isRetry) => releaseAndRecordLock(run, session, isRetry));
           else run.people.say('This ceremony keeps the ceremony lock until it is resumed.');
-        } catch (second) {
+        } catch (releaseError) {
           // The original error is more informative.
-          if (!isQuorateError(second)) throw second;
+          if (!isQuorateError(releaseError)) throw releaseError;
           run.people.say(
-            `The ceremony lock could not be released: ${second.message}. Resume this ceremony to release it.`,
+            `The ceremony lock could not be released: ${releaseError.message}. Resume this ceremony to release it.`,
           );
         }
         throw error;
@@ -104,31 +104,31 @@ export async function holdsCeremonyLock(run: CeremonyContext, session: PeerSessi
  * peer is not known to be idle; `server-unsupported` if the KV store is missing, unless that was accepted.
  */
 export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> {
-  const claim = buildLockHolder(run);
-  const seen: { from?: CeremonyLockHolder; unsettled?: true } = {};
+  const lockEntry = buildLockHolder(run);
+  const progress: { from?: CeremonyLockHolder; unsettled?: true } = {};
   const options = {
     async mayTakeOver(holder: CeremonyLockHolder): Promise<boolean> {
-      if (seen.from?.ceremony !== holder.ceremony && !(await mayTakeOver(run, holder))) return false;
-      seen.from = holder;
+      if (progress.from?.ceremony !== holder.ceremony && !(await mayTakeOver(run, holder))) return false;
+      progress.from = holder;
       return true;
     },
   };
   try {
     // No abort signal: nothing may interrupt between acquiring the lock and recording it.
     await withLeaderRetry(run, (session) =>
-      acquireCeremonyLock(session, claim, options).catch((error: unknown) => {
-        if (isOutcomeUnknown(error)) seen.unsettled = true;
+      acquireCeremonyLock(session, lockEntry, options).catch((error: unknown) => {
+        if (isOutcomeUnknown(error)) progress.unsettled = true;
         throw error;
       }),
     );
-    const { from } = seen;
+    const { from } = progress;
     if (from !== undefined) {
       await run.record({
         event: 'exception',
         expected: 'a free ceremony lock',
         happened: `it was held by ${describeLockHolder(from)}`,
         decision: 'took over the lock after verifying that no peer has a key operation in progress',
-        by: claim.who,
+        by: lockEntry.who,
       });
     }
     await run.record({ event: 'lock', state: 'taken' });
@@ -136,7 +136,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
     if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) {
       // A write whose response was lost may have acquired the lock. `withLockReleaseOnError` then releases it, or
       // reports that it could not.
-      if (seen.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
+      if (progress.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
       throw error;
     }
     await run.record({
@@ -144,32 +144,28 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
       expected: 'a ceremony lock',
       happened: error.message,
       decision: 'overridden with --accept: the ceremony continues without a lock',
-      by: claim.who,
+      by: lockEntry.who,
     });
   }
 }
 
 /**
  * Releases the lock if this ceremony holds it, and records the result.
- * @param isRepeat whether an earlier attempt may have released the lock.
+ * @param isRetry whether an earlier attempt may have released the lock.
  * @throws QuorateError as `releaseCeremonyLock`, except for a missing KV store that was accepted.
  */
-export async function releaseAndRecordLock(
-  run: CeremonyContext,
-  session: PeerSession,
-  isRepeat = false,
-): Promise<void> {
+export async function releaseAndRecordLock(run: CeremonyContext, session: PeerSession, isRetry = false): Promise<void> {
   // No abort signal: the lock is also released after an interrupt.
-  const freed = await releaseCeremonyLock(session, buildLockHolder(run)).catch((error: unknown) => {
+  const wasHeld = await releaseCeremonyLock(session, buildLockHolder(run)).catch((error: unknown) => {
     if (!isQuorateError(error, 'server-unsupported') || !isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK)) throw error;
     return undefined;
   });
-  if (freed === undefined)
+  if (wasHeld === undefined)
     await run.record({
       event: 'note',
       text: 'there is no ceremony lock to release: the lock check was overridden with --accept',
     });
-  else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
+  else await run.record({ event: 'lock', state: wasHeld || isRetry ? 'released' : 'lost' });
 }
 
 /**
@@ -198,11 +194,11 @@ const isOutcomeUnknown = (error: unknown): boolean => isQuorateError(error) && U
  */
 async function withLeaderRetry<T>(
   run: CeremonyContext,
-  use: (session: PeerSession, isRepeat: boolean) => Promise<T>,
+  operation: (session: PeerSession, isRetry: boolean) => Promise<T>,
 ): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await withPeerSession(run, await requireClusterLeader(run), (session) => use(session, attempt > 1));
+      return await withPeerSession(run, await requireClusterLeader(run), (session) => operation(session, attempt > 1));
     } catch (error) {
       if (!isOutcomeUnknown(error) || attempt === MAX_LOCK_ATTEMPTS) throw error;
       await sleep(LOCK_RETRY_MS, undefined, { signal: run.signal });
@@ -227,9 +223,9 @@ export async function offerLockTakeover(run: CeremonyContext): Promise<string | 
  * takeover needs no confirmation.
  */
 async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
-  const left = await readRecordOfCrashedCeremony(run, holder);
-  if (left === undefined) return false;
-  await cancelRecordedKeyOperations(run, left);
+  const crashedRecord = await readRecordOfCrashedCeremony(run, holder);
+  if (crashedRecord === undefined) return false;
+  await cancelRecordedKeyOperations(run, crashedRecord);
   run.people.say(
     `The process of the ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
   );
@@ -261,15 +257,15 @@ async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Pr
 
 /** Lists the key operations in the cluster's other namespaces, which share the lock: the root and the unsealed ones. */
 async function listBusyNamespaces(run: CeremonyContext): Promise<readonly string[]> {
-  const { namespace: own = '', namespaces = [] } = run.cluster;
+  const { namespace: currentNamespace = '', namespaces = [] } = run.cluster;
   const busy: string[] = [];
-  for (const path of ['', ...namespaces].filter((one) => one !== own)) {
-    const there = await run.enter?.(path);
-    if (there === undefined) continue;
-    const surveys = await fetchPeerStatuses(there.cluster.peers, { signal: run.signal });
-    if (path !== '' && !surveys.some(({ state }) => state === 'active')) continue;
-    const found = await listPeersWithKeyOperations({ ...there, signal: run.signal });
-    busy.push(...found.map((one) => `${path === '' ? 'the root namespace' : path}: ${one}`));
+  for (const path of ['', ...namespaces].filter((one) => one !== currentNamespace)) {
+    const namespaceContext = await run.enter?.(path);
+    if (namespaceContext === undefined) continue;
+    const statuses = await fetchPeerStatuses(namespaceContext.cluster.peers, { signal: run.signal });
+    if (path !== '' && !statuses.some(({ state }) => state === 'active')) continue;
+    const reasons = await listPeersWithKeyOperations({ ...namespaceContext, signal: run.signal });
+    busy.push(...reasons.map((one) => `${path === '' ? 'the root namespace' : path}: ${one}`));
   }
   return busy;
 }

@@ -61,14 +61,14 @@ const FREE_LOCK_ENTRY: CeremonyLockHolder = { ceremony: '', kind: '', who: '', n
  */
 export async function acquireCeremonyLock(
   session: PeerSession,
-  own: CeremonyLockHolder,
+  claimant: CeremonyLockHolder,
   options: AcquireOptions = {},
 ): Promise<void> {
   await updateLockEntry(session, options, async (holder) => {
-    if (holder === undefined) return own;
-    if (holder.ceremony === own.ceremony) return undefined;
+    if (holder === undefined) return claimant;
+    if (holder.ceremony === claimant.ceremony) return undefined;
     if (!(await (options.mayTakeOver?.(holder) ?? Promise.resolve(false)))) throw ceremonyLockedError(holder);
-    return own;
+    return claimant;
   });
 }
 
@@ -79,14 +79,14 @@ export async function acquireCeremonyLock(
  */
 export async function writeOperationNonceToLock(
   session: PeerSession,
-  own: Pick<CeremonyLockHolder, 'ceremony'>,
+  claimant: Pick<CeremonyLockHolder, 'ceremony'>,
   nonce: string,
   options: LockOptions = {},
 ): Promise<void> {
   await updateLockEntry(session, options, (holder) => {
     if (holder === undefined)
       throw new QuorateError('ceremony-locked', 'the ceremony lock was released outside this ceremony');
-    if (holder.ceremony !== own.ceremony) throw ceremonyLockedError(holder);
+    if (holder.ceremony !== claimant.ceremony) throw ceremonyLockedError(holder);
     return holder.nonce === nonce ? undefined : { ...holder, nonce };
   });
 }
@@ -98,15 +98,15 @@ export async function writeOperationNonceToLock(
  */
 export async function releaseCeremonyLock(
   session: PeerSession,
-  own: Pick<CeremonyLockHolder, 'ceremony'>,
+  claimant: Pick<CeremonyLockHolder, 'ceremony'>,
 ): Promise<boolean> {
-  let mine = false;
+  let wasHolder = false;
   await updateLockEntry(session, {}, (holder) => {
-    if (holder?.ceremony !== own.ceremony) return undefined;
-    mine = true;
+    if (holder?.ceremony !== claimant.ceremony) return undefined;
+    wasHolder = true;
     return FREE_LOCK_ENTRY;
   });
-  return mine;
+  return wasHolder;
 }
 
 /**
@@ -129,8 +129,8 @@ async function updateLockEntry(
  */
 function parseHolder(data: unknown): CeremonyLockHolder | undefined {
   if (data === undefined) return undefined;
-  const read = v.safeParse(lockHolderSchema, data);
-  if (read.success) return read.output;
+  const parsed = v.safeParse(lockHolderSchema, data);
+  if (parsed.success) return parsed.output;
   if ((data as { readonly ceremony?: unknown }).ceremony === '') return undefined;
   throw new QuorateError('server-response', `${LOCK_API_PATH} does not contain a valid ceremony lock`, {
     hint: "Another client writes to the ceremony lock's KV path. Inspect the entry, and delete it while no ceremony is running.",

@@ -30,51 +30,51 @@ export const formatRemovedPeerHint = (names: readonly string[]): string =>
 
 /**
  * Explains peer states that are not self-explanatory.
- * @param options.isWhole whether `surveys` covers all peers of the cluster.
+ * @param options.isWhole whether `statuses` covers all peers of the cluster.
  */
 export function diagnoseCluster(
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
   { isWhole }: { readonly isWhole: boolean },
 ): ClusterDiagnosis[] {
-  const namesOf = (test: (survey: PeerStatus) => boolean): string[] =>
-    surveys.filter(test).map(({ peer }) => peer.name);
-  const remarks = diagnoseLeadership(surveys, isWhole);
-  const removed = namesOf(isRemovedFromRaft);
+  const listPeerNames = (predicate: (status: PeerStatus) => boolean): string[] =>
+    statuses.filter(predicate).map(({ peer }) => peer.name);
+  const diagnoses = diagnoseLeadership(statuses, isWhole);
+  const removed = listPeerNames(isRemovedFromRaft);
   if (removed.length > 0) {
-    remarks.push({
+    diagnoses.push({
       code: 'removed',
       text: `${removed.join(', ')}: ${REMOVED_FROM_RAFT_MESSAGE}. ${formatRemovedPeerHint(removed)}`,
     });
   }
-  const empty = namesOf(({ state }) => state === 'uninitialised');
-  if (empty.length > 0 && surveys.some(({ seal }) => seal?.initialised === true)) {
-    remarks.push({ code: 'uninitialised', text: formatUninitialisedPeerHint(empty) });
+  const uninitialised = listPeerNames(({ state }) => state === 'uninitialised');
+  if (uninitialised.length > 0 && statuses.some(({ seal }) => seal?.initialised === true)) {
+    diagnoses.push({ code: 'uninitialised', text: formatUninitialisedPeerHint(uninitialised) });
   }
-  const isAutoSealed = (survey: PeerStatus): boolean =>
-    survey.state === 'sealed' &&
-    survey.seal?.type !== 'shamir' &&
-    survey.seal?.migration !== true &&
-    !isRemovedFromRaft(survey);
-  if (surveys.some(isAutoSealed)) remarks.push({ code: 'auto-unseal', text: SEALED_AUTO_UNSEAL_HINT });
-  return remarks;
+  const isAutoSealed = (status: PeerStatus): boolean =>
+    status.state === 'sealed' &&
+    status.seal?.type !== 'shamir' &&
+    status.seal?.migration !== true &&
+    !isRemovedFromRaft(status);
+  if (statuses.some(isAutoSealed)) diagnoses.push({ code: 'auto-unseal', text: SEALED_AUTO_UNSEAL_HINT });
+  return diagnoses;
 }
 
 /**
  * Diagnoses a missing active node. Standbys keep reporting an active node that is gone, so the peers' own states decide
  * if all peers were queried.
  */
-function diagnoseLeadership(surveys: readonly PeerStatus[], isWhole: boolean): ClusterDiagnosis[] {
-  const members = surveys.filter((survey) => !isRemovedFromRaft(survey));
-  const open = members.filter(isPeerUnsealed);
-  if (open.length === 0 || open.some(({ state }) => state === 'active')) return [];
+function diagnoseLeadership(statuses: readonly PeerStatus[], hasAllPeers: boolean): ClusterDiagnosis[] {
+  const members = statuses.filter((status) => !isRemovedFromRaft(status));
+  const unsealed = members.filter(isPeerUnsealed);
+  if (unsealed.length === 0 || unsealed.some(({ state }) => state === 'active')) return [];
   const isCertain = isLeaderless(members);
-  if (!isCertain && !(isWhole && members.length > 1)) return [];
+  if (!isCertain && !(hasAllPeers && members.length > 1)) return [];
   const caveat =
     !isCertain && members.some(({ state }) => state === 'unreachable')
       ? ' Ignore this advice if the unreachable peers are running, and only this machine cannot reach them.'
       : '';
   const majority = Math.floor(members.length / 2) + 1;
-  if (isWhole && open.length < majority && open.every(({ seal }) => seal?.storageType === 'raft')) {
+  if (hasAllPeers && unsealed.length < majority && unsealed.every(({ seal }) => seal?.storageType === 'raft')) {
     const text =
       `The cluster does not serve requests: Raft needs ${majority} of its ${members.length} peers unsealed. Start and ` +
       'unseal the others. If their disks are lost, follow "Raft has lost its quorum" in docs/recovery.md.';

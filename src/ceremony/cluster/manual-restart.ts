@@ -26,33 +26,33 @@ export async function promptUntilManualStepVerified(
   run: CeremonyContext,
   { say, task, why }: VerifiedManualStep,
 ): Promise<void> {
-  let left: string | undefined;
-  for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
-    const before = left;
+  let problem: string | undefined;
+  for (let attempt = 0; attempt < MAX_PROMPTS; attempt += 1) {
+    const previousProblem = problem;
     await performManualStep(run, say, { task });
-    left = await waitForManualStep(run, why, before);
-    if (left === undefined) return;
-    run.people.say(`  ${left}.`);
+    problem = await waitForManualStep(run, why, previousProblem);
+    if (problem === undefined) return;
+    run.people.say(`  ${problem}.`);
   }
-  throw new QuorateError('not-ready', left ?? 'the manual step was not completed', {
+  throw new QuorateError('not-ready', problem ?? 'the manual step was not completed', {
     hint: 'Complete the manual step, then resume the ceremony.',
   });
 }
 
 async function waitForManualStep(
   run: CeremonyContext,
-  why: VerifiedManualStep['why'],
-  before: string | undefined,
+  findProblem: VerifiedManualStep['why'],
+  previousProblem: string | undefined,
 ): Promise<string | undefined> {
   const start = Date.now();
-  let left = before;
-  let changed = start;
+  let problem = previousProblem;
+  let changedAt = start;
   for (;;) {
-    const now = await why();
-    if (now === undefined) return undefined;
-    if (now !== left) changed = Date.now();
-    left = now;
-    if (Date.now() - start > MANUAL_STEP_TIMEOUT_MS || Date.now() - changed > NO_CHANGE_TIMEOUT_MS) return left;
+    const currentProblem = await findProblem();
+    if (currentProblem === undefined) return undefined;
+    if (currentProblem !== problem) changedAt = Date.now();
+    problem = currentProblem;
+    if (Date.now() - start > MANUAL_STEP_TIMEOUT_MS || Date.now() - changedAt > NO_CHANGE_TIMEOUT_MS) return problem;
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
 }
@@ -89,21 +89,21 @@ export async function requestPeerRestart(
   say: string,
   { isBack, task = { action: 'restart', peer: peer.name }, command }: RestartOptions = {},
 ): Promise<void> {
-  for (let asked = 0; asked < (command === undefined ? MAX_PROMPTS : 1); asked += 1) {
-    const watch = new RestartDetector(peer, isBack !== undefined);
+  for (let attempt = 0; attempt < (command === undefined ? MAX_PROMPTS : 1); attempt += 1) {
+    const detector = new RestartDetector(peer, isBack !== undefined);
     try {
       await (command === undefined
         ? performManualStep(run, say, { task })
         : runRestartCommand(run, peer, say, command));
       const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
-      while (!watch.gone && Date.now() < deadline) {
+      while (!detector.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;
         await sleep(RESTART_POLL_INTERVAL_MS, undefined, { signal: run.signal });
       }
     } finally {
-      await watch.end();
+      await detector.end();
     }
-    if (watch.gone) return;
+    if (detector.gone) return;
     run.people.say(`  ${peer.name} was not restarted: no interruption was detected.`);
   }
   throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
@@ -129,23 +129,23 @@ async function runRestartCommand(
 /** Polls a peer in the background to detect its restart. */
 class RestartDetector {
   gone = false;
-  #ended = false;
-  readonly #looking: Promise<void>;
+  #stopped = false;
+  readonly #polling: Promise<void>;
 
-  constructor(peer: Peer, sealed: boolean) {
-    this.#looking = this.#look(peer, sealed);
+  constructor(peer: Peer, wasSealed: boolean) {
+    this.#polling = this.#poll(peer, wasSealed);
   }
 
   async end(): Promise<void> {
-    this.#ended = true;
-    await this.#looking;
+    this.#stopped = true;
+    await this.#polling;
   }
 
-  async #look(peer: Peer, sealed: boolean): Promise<void> {
-    while (!this.#ended && !this.gone) {
+  async #poll(peer: Peer, wasSealed: boolean): Promise<void> {
+    while (!this.#stopped && !this.gone) {
       try {
         // No retry: a second attempt could reach a server that is already back.
-        this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !sealed;
+        this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !wasSealed;
       } catch (error) {
         this.gone = isNoResponseError(error);
       }

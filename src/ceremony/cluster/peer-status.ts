@@ -43,13 +43,14 @@ export const REMOVED_FROM_RAFT_MESSAGE = 'removed from the Raft cluster';
 /**
  * Reports whether the unsealed peers know of no leader, as during an election. Writes and logins fail in that state.
  */
-export function isLeaderless(surveys: readonly PeerStatus[]): boolean {
-  const open = surveys.filter(isPeerUnsealed);
-  if (open.length === 0 || open.some(({ state, leader }) => state === 'active' || leader?.leaderAddress)) return false;
+export function isLeaderless(statuses: readonly PeerStatus[]): boolean {
+  const unsealed = statuses.filter(isPeerUnsealed);
+  if (unsealed.length === 0 || unsealed.some(({ state, leader }) => state === 'active' || leader?.leaderAddress))
+    return false;
   // With `redact_addresses`, no standby names the active node. The heartbeat lags by seconds, so it is only used if the
   // active node may be a peer that was not queried.
-  const sawAll = surveys.length > 1 && surveys.every(({ state }) => state !== 'unreachable');
-  return sawAll || !open.some(({ health }) => health?.reachesLeader === true);
+  const allResponded = statuses.length > 1 && statuses.every(({ state }) => state !== 'unreachable');
+  return allResponded || !unsealed.some(({ health }) => health?.reachesLeader === true);
 }
 
 /**
@@ -99,18 +100,18 @@ export async function tryFetchSealStatus(
 export function computeClockSkewMs(health: HealthStatus | undefined): number | undefined {
   if (health?.serverTime === undefined) return undefined;
   // The local time is the midpoint between request and response, so it may be fractional.
-  const ahead = health.serverTime - Math.round(health.localTime);
+  const aheadMs = health.serverTime - Math.round(health.localTime);
   // serverTime is truncated to a whole second: the true value is up to 999 ms later.
-  if (ahead <= 0 && ahead > -1000) return 0;
-  return ahead > 0 ? ahead : ahead + 999;
+  if (aheadMs <= 0 && aheadMs > -1000) return 0;
+  return aheadMs > 0 ? aheadMs : aheadMs + 999;
 }
 
 /** Returns a short, human-readable description of a peer's state. */
-export function describePeerState(survey: PeerStatus): string {
-  if (survey.state === 'unreachable') return survey.fault?.message ?? 'unreachable';
-  if (isRemovedFromRaft(survey)) return REMOVED_FROM_RAFT_MESSAGE;
-  if (survey.state === 'sealed' && survey.seal !== undefined) {
-    return `sealed ${survey.seal.progress}/${survey.seal.threshold}`;
+export function describePeerState(status: PeerStatus): string {
+  if (status.state === 'unreachable') return status.fault?.message ?? 'unreachable';
+  if (isRemovedFromRaft(status)) return REMOVED_FROM_RAFT_MESSAGE;
+  if (status.state === 'sealed' && status.seal !== undefined) {
+    return `sealed ${status.seal.progress}/${status.seal.threshold}`;
   }
-  return survey.state;
+  return status.state;
 }

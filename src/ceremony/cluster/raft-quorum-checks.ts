@@ -64,9 +64,9 @@ export async function waitForReplication(
   const index = (await (await findActivePeer(run)).leader({ signal: run.signal })).committedIndex;
   const findBehind = async (): Promise<readonly Peer[]> => {
     const leaders = await Promise.all(peers.map((peer) => readLeaderStatus(run, peer)));
-    return peers.filter((_, at) => {
-      const own = leaders[at];
-      return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
+    return peers.filter((_, position) => {
+      const status = leaders[position];
+      return status === undefined || (index !== undefined && (status.appliedIndex ?? 0) < index);
     });
   };
   const polling = { timeoutMs, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
@@ -75,7 +75,7 @@ export async function waitForReplication(
 
 async function findActivePeer(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
   const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeaderStatus(run, peer)));
-  return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? requireActivePeer(run);
+  return run.cluster.peers.find((_, position) => leaders[position]?.isSelf === true) ?? requireActivePeer(run);
 }
 
 /**
@@ -89,8 +89,8 @@ export async function assertPeerSafeToStop(run: CeremonyContext, peer: Peer): Pr
   const { index, behind } = await waitForReplication(run, others);
   if (behind.length > 0) throw unsafeToStopError(peer, behind.map(describeLag));
   const failures = await withActivePeerSession(run, async (session) => {
-    const isBlind = index === undefined && others.length > 0;
-    if (isBlind && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
+    const isIndexUnknown = index === undefined && others.length > 0;
+    if (isIndexUnknown && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
       await sleep(AUTOPILOT_LAG_MS, undefined, { signal: run.signal });
     }
     return (await checkRaftVoters(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(isErrorFinding);
@@ -130,18 +130,18 @@ function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): Q
  * Makes the active node step down once another peer can take over. Prompts an operator if the token is not permitted
  * to.
  * @param isDone reports whether the step-down has had the effect that the caller waits for.
- * @param only steps down only if this peer is active. A standby would forward the request, and depose another peer.
+ * @param onlyPeer steps down only if this peer is active. A standby would forward the request, and depose another peer.
  */
 export async function stepDownActiveNode(
   run: CeremonyContext,
   isDone: () => Promise<boolean>,
-  only?: Peer,
+  onlyPeer?: Peer,
 ): Promise<void> {
-  const refusing = await withActiveNodeChangeDetection(run, async ({ peer, session }) => {
-    if (only !== undefined && peer !== only) return undefined;
+  const deniedPeer = await withActiveNodeChangeDetection(run, async ({ peer, session }) => {
+    if (onlyPeer !== undefined && peer !== onlyPeer) return undefined;
     await assertPeerSafeToStop(run, peer);
     if ((await readLeaderStatus(run, peer))?.isSelf !== true) return undefined;
-    const reply = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
+    const response = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
       // The caller checks which peer is active afterwards.
       rethrowUnlessQuorateError(error);
       return undefined;
@@ -151,13 +151,13 @@ export async function stepDownActiveNode(
       peer: peer.name,
       request: 'POST sys/step-down',
       expected: { status: 204 },
-      actual: { status: reply?.status ?? 0 },
+      actual: { status: response?.status ?? 0 },
     });
-    return reply?.status === 403 ? peer.name : undefined;
+    return response?.status === 403 ? peer.name : undefined;
   });
-  if (refusing === undefined) return;
+  if (deniedPeer === undefined) return;
   await promptUntilManualStepVerified(run, {
-    say: `The token is not permitted to make ${refusing} step down. With a token that has that permission, run on that peer: ${getVaultCliName()} operator step-down.`,
-    why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
+    say: `The token is not permitted to make ${deniedPeer} step down. With a token that has that permission, run on that peer: ${getVaultCliName()} operator step-down.`,
+    why: async () => ((await isDone()) ? undefined : `${deniedPeer} is still the active node`),
   });
 }

@@ -11,24 +11,24 @@ const POLL_INTERVAL_MS = 100;
  * only sign that OpenBao has removed a peer: the peer stays unsealed and goes on naming the active node (2.7.2).
  */
 export async function diagnoseReplication(
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
   signal: AbortSignal,
 ): Promise<ClusterDiagnosis[]> {
-  const target = surveys.find(({ state }) => state === 'active')?.leader?.appliedIndex;
-  if (target === undefined) return [];
+  const targetIndex = statuses.find(({ state }) => state === 'active')?.leader?.appliedIndex;
+  if (targetIndex === undefined) return [];
   const isStalled = async ({ peer, state, leader }: PeerStatus): Promise<boolean> => {
-    const start = leader?.appliedIndex;
-    if (state !== 'standby' || start === undefined || start >= target) return false;
-    const hasMoved = async (): Promise<boolean> =>
-      (await peer.leader({ signal }).catch(rethrowUnexpected))?.appliedIndex !== start;
-    return !(await pollUntil(hasMoved, Boolean, {
+    const startIndex = leader?.appliedIndex;
+    if (state !== 'standby' || startIndex === undefined || startIndex >= targetIndex) return false;
+    const hasAdvanced = async (): Promise<boolean> =>
+      (await peer.leader({ signal }).catch(rethrowUnexpected))?.appliedIndex !== startIndex;
+    return !(await pollUntil(hasAdvanced, Boolean, {
       timeoutMs: REPLICATION_TIMEOUT_MS,
       intervalMs: POLL_INTERVAL_MS,
       signal,
     }));
   };
-  const stalled = await Promise.all(surveys.map(isStalled));
-  const names = surveys.filter((_, index) => stalled[index]).map(({ peer }) => peer.name);
+  const stalled = await Promise.all(statuses.map(isStalled));
+  const names = statuses.filter((_, index) => stalled[index]).map(({ peer }) => peer.name);
   if (names.length === 0) return [];
   const text =
     `${names.join(', ')}: not replicating from the active node. After an unseal, this can last some seconds. A peer that ` +

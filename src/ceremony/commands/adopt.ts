@@ -78,8 +78,8 @@ export const command = defineCommand({
     const { output } = context;
     const check = values.check === true;
     const yes = values.yes === true;
-    const subject = await resolveClusterToAdopt(context, values);
-    const { existing, described, config, unwritten } = subject;
+    const target = await resolveClusterToAdopt(context, values);
+    const { existing, described, config, unwritten } = target;
     const { file: configFile } = unwritten;
     const { kubernetes } = described;
     const location =
@@ -89,22 +89,22 @@ export const command = defineCommand({
     output.say(
       existing === undefined
         ? `Inspecting the cluster ${location}`
-        : `Inspecting ${subject.name ?? ''}, as configured in ${formatRelativePath(context.cwd, configFile)}`,
+        : `Inspecting ${target.name ?? ''}, as configured in ${formatRelativePath(context.cwd, configFile)}`,
     );
     if (kubernetes?.['accept-plaintext'] === true) output.warn(POD_PLAINTEXT_NOTICE);
-    const administrator = await logInAsAdministrator(context, subject, values);
+    const administrator = await logInAsAdministrator(context, target, values);
     const { seal } = administrator;
     try {
       const hasLogin =
-        existing !== undefined && hasYamlEntry(config?.text ?? '', ['clusters', subject.name ?? '', 'auth']);
-      const basic = await loadCeremonyPrerequisites();
-      const refused =
+        existing !== undefined && hasYamlEntry(config?.text ?? '', ['clusters', target.name ?? '', 'auth']);
+      const basePrerequisites = await loadCeremonyPrerequisites();
+      const rejectedAppRole =
         hasLogin && values['own-login'] !== true
-          ? await findAppRoleWithRejectedCredentials(context, administrator, existing.auth, basic.role)
+          ? await findAppRoleWithRejectedCredentials(context, administrator, existing.auth, basePrerequisites.role)
           : undefined;
-      const makesLogin = refused !== undefined || (!hasLogin && values['own-login'] !== true);
+      const makesLogin = rejectedAppRole !== undefined || (!hasLogin && values['own-login'] !== true);
       const { needs, advice } = await addCustodianTokenPrerequisites(context, administrator, {
-        needs: basic,
+        needs: basePrerequisites,
         answer: values['remote-custodians'],
         // Only the first run asks.
         mayAsk: !hasLogin && !check && !yes,
@@ -114,88 +114,95 @@ export const command = defineCommand({
       const options = { needs, makesLogin, check, auditFile: values['audit-file'] };
       await assertTokenCanSetUpCluster(context, administrator, options);
       const explicit = values.address !== undefined;
-      const { added, lost } = await discoverPeers(context, subject, administrator, { explicit, check });
-      const name = subject.name ?? (await chooseName(context, suggestClusterName(subject, seal), check || yes));
+      const { added, lost } = await discoverPeers(context, target, administrator, { explicit, check });
+      const name = target.name ?? (await chooseName(context, suggestClusterName(target, seal), check || yes));
 
       const folder = dirname(configFile);
-      const near = (path: string | undefined): string | undefined =>
+      const toRelativePath = (path: string | undefined): string | undefined =>
         path === undefined ? undefined : formatRelativePath(folder, path);
       const connection = {
         kubernetes,
-        'ca': near(described.ca),
-        'client-certificate': near(described['client-certificate']),
-        'client-key': near(described['client-key']),
+        'ca': toRelativePath(described.ca),
+        'client-certificate': toRelativePath(described['client-certificate']),
+        'client-key': toRelativePath(described['client-key']),
       };
-      const several = Object.keys(config?.clusters ?? {}).some((other) => other !== name);
-      const description: ClusterConfigEntry = {
+      const hasOtherClusters = Object.keys(config?.clusters ?? {}).some((other) => other !== name);
+      const entry: ClusterConfigEntry = {
         name,
         peers: added,
         connection,
         clusterId: seal.clusterId,
-        roster: several ? `${name}-roster.yaml` : 'roster.yaml',
+        roster: hasOtherClusters ? `${name}-roster.yaml` : 'roster.yaml',
         ...(values['own-login'] === true ? { auth: { method: 'token' } } : {}),
       };
-      const text = addClusterToConfig(config?.text, description);
-      const file = await confirmAndWriteConfig(context, configFile, config?.text, text, { check, yes });
+      const text = addClusterToConfig(config?.text, entry);
+      const fileState = await confirmAndWriteConfig(context, configFile, config?.text, text, { check, yes });
 
-      const whole = { ...described, peers: [...(existing?.peers ?? []), ...added] };
-      const cluster = await unwritten.cluster(name, whole);
-      const side = await planClusterSetup(context, cluster, administrator, options);
-      const secretId = refused?.secretIdFile ?? join(folder, `${name}-login.secret-id`);
-      const secretIdState = existsSync(secretId) ? 'changed' : 'new';
-      const differing = showChanges(
+      const clusterConfig = { ...described, peers: [...(existing?.peers ?? []), ...added] };
+      const cluster = await unwritten.cluster(name, clusterConfig);
+      const plan = await planClusterSetup(context, cluster, administrator, options);
+      const secretIdPath = rejectedAppRole?.secretIdFile ?? join(folder, `${name}-login.secret-id`);
+      const secretIdState = existsSync(secretIdPath) ? 'changed' : 'new';
+      const changeCount = showChanges(
         context,
-        side,
-        makesLogin ? { path: secretId, state: secretIdState, addsAuth: refused === undefined } : undefined,
+        plan,
+        makesLogin ? { path: secretIdPath, state: secretIdState, addsAuth: rejectedAppRole === undefined } : undefined,
       );
-      if (!check && differing > 0) {
-        const question = `Make ${differing === 1 ? 'this change' : `these ${differing} changes`}?`;
-        const written = 'nothing was changed on the cluster; quorate.yaml has been written';
-        await requireConfirmation(context, yes, question, file === 'same' ? undefined : written);
-        const roleId = await applyClusterSetup(context, side, makesLogin ? secretId : undefined, refused);
-        if (roleId !== undefined && refused === undefined) {
-          const { mount } = side.needs.role;
-          const auth = { 'method': 'approle', mount, 'role-id': roleId, 'secret-id-file': basename(secretId) } as const;
-          const now = await readTextFile(configFile);
-          await rewriteFile(configFile, addClusterToConfig(now, { ...description, peers: [], auth }));
+      if (!check && changeCount > 0) {
+        const question = `Make ${changeCount === 1 ? 'this change' : `these ${changeCount} changes`}?`;
+        const cancelMessage = 'nothing was changed on the cluster; quorate.yaml has been written';
+        await requireConfirmation(context, yes, question, fileState === 'same' ? undefined : cancelMessage);
+        const roleId = await applyClusterSetup(context, plan, makesLogin ? secretIdPath : undefined, rejectedAppRole);
+        if (roleId !== undefined && rejectedAppRole === undefined) {
+          const { mount } = plan.needs.role;
+          const auth = {
+            'method': 'approle',
+            mount,
+            'role-id': roleId,
+            'secret-id-file': basename(secretIdPath),
+          } as const;
+          const configText = await readTextFile(configFile);
+          await rewriteFile(configFile, addClusterToConfig(configText, { ...entry, peers: [], auth }));
         }
       }
       await context.unwritten();
 
-      const missing: PreflightFinding[] = lost.map(({ node, why }) =>
+      const missingPeerFindings: PreflightFinding[] = lost.map(({ node, why }) =>
         failedCheck(
           'peers',
           `the address of ${node.name} is unknown: ${why}`,
           'Run quorate adopt again once the peer is unsealed, or give its address with --address.',
         ),
       );
-      const ready = !check || (file === 'same' && !makesLogin);
-      const left = [...missing, ...(ready ? await runDrillPreflight(context, name) : [])];
+      const canRunPreflight = !check || (fileState === 'same' && !makesLogin);
+      const left = [...missingPeerFindings, ...(canRunPreflight ? await runDrillPreflight(context, name) : [])];
       const hasRoster = existing?.roster !== undefined && existsSync(existing.roster);
-      const enroll = left.some(({ code }) => code === 'roster') || (!ready && !hasRoster);
-      const rosterFile = near(existing?.roster) ?? description.roster;
+      const needsEnrollment = left.some(({ code }) => code === 'roster') || (!canRunPreflight && !hasRoster);
+      const rosterFile = toRelativePath(existing?.roster) ?? entry.roster;
       const outcome: ClusterAdoptionOutcome = {
         cluster: name,
-        peers: (kubernetes === undefined ? whole : cluster).peers.map((peer) => ({
+        peers: (kubernetes === undefined ? clusterConfig : cluster).peers.map((peer) => ({
           name: peer.name,
           address: peer.address,
         })),
-        file: { path: formatRelativePath(context.cwd, configFile), state: file },
+        file: { path: formatRelativePath(context.cwd, configFile), state: fileState },
         changes: [
-          ...side.changes.map(({ resource, state, lines }) => ({ path: resource.path, state, lines })),
-          ...(makesLogin ? [{ path: formatRelativePath(context.cwd, secretId), state: secretIdState, lines: [] }] : []),
+          ...plan.changes.map(({ resource, state, lines }) => ({ path: resource.path, state, lines })),
+          ...(makesLogin
+            ? [{ path: formatRelativePath(context.cwd, secretIdPath), state: secretIdState, lines: [] }]
+            : []),
         ],
         applied: !check,
         left,
-        stanza: side.stanza,
+        stanza: plan.stanza,
         next: [
-          ...(enroll ? buildCustodianEnrollCommands(name, seal, rosterFile) : []),
-          several ? `${DRILL_COMMAND} --cluster ${name}` : DRILL_COMMAND,
+          ...(needsEnrollment ? buildCustodianEnrollCommands(name, seal, rosterFile) : []),
+          hasOtherClusters ? `${DRILL_COMMAND} --cluster ${name}` : DRILL_COMMAND,
         ],
       };
       output.result(outcome, () => formatAdoptSummary(outcome, seal, output.paint));
       for (const line of advice) output.say(line);
-      if (check) return differing === 0 && file === 'same' && left.length === 0 ? EXIT.done : EXIT.unverified;
+      if (check) return changeCount === 0 && fileState === 'same' && left.length === 0 ? EXIT.done : EXIT.unverified;
       if (left.length === 0) await offerDrill(context, await context.cluster({ cluster: name }), yes);
       return undefined;
     } finally {
@@ -204,10 +211,10 @@ export const command = defineCommand({
   },
 });
 
-async function chooseName({ prompts }: CommandContext, likely: string, silent: boolean): Promise<string> {
-  if (silent || !prompts.interactive) return likely;
+async function chooseName({ prompts }: CommandContext, suggestedName: string, skipPrompt: boolean): Promise<string> {
+  if (skipPrompt || !prompts.interactive) return suggestedName;
   return prompts.text('Name of the cluster in commands and records', {
-    initial: likely,
+    initial: suggestedName,
     check: (text) => CLUSTER_NAME_PATTERN.test(text) || 'Use letters, digits, dots and dashes',
   });
 }
@@ -242,10 +249,10 @@ function showChanges(
   secretId: { readonly path: string; readonly state: string; readonly addsAuth: boolean } | undefined,
 ): number {
   const { output, cwd } = context;
-  const differing = changes.filter(({ state }) => state !== 'same');
+  const pendingChanges = changes.filter(({ state }) => state !== 'same');
   if (output.format === 'table') {
-    if (differing.length > 0 || secretId !== undefined) output.say();
-    for (const line of differing.flatMap((one) => renderChange(context, one))) output.say(line);
+    if (pendingChanges.length > 0 || secretId !== undefined) output.say();
+    for (const line of pendingChanges.flatMap((one) => renderChange(context, one))) output.say(line);
     if (secretId !== undefined) {
       output.say(
         output.paint.strong(`${formatRelativePath(cwd, secretId.path)} (${secretId.state}, readable only by you)`),
@@ -254,7 +261,7 @@ function showChanges(
       if (secretId.addsAuth) output.say('  quorate.yaml gets an auth: section that refers to this file');
     }
   }
-  return differing.length + (secretId === undefined ? 0 : 1);
+  return pendingChanges.length + (secretId === undefined ? 0 : 1);
 }
 
 async function renderDrillScript(cluster: string): Promise<string> {
@@ -274,9 +281,9 @@ async function runDrillPreflight(context: CommandContext, cluster: string): Prom
 }
 
 /** Offers a drill if the roster has shares that are only claimed, not yet verified by the cluster. */
-async function offerDrill(context: CommandContext, cluster: ConnectedCluster, silent: boolean): Promise<void> {
+async function offerDrill(context: CommandContext, cluster: ConnectedCluster, skipPrompt: boolean): Promise<void> {
   const { prompts, output } = context;
-  if (silent || !prompts.interactive || output.format !== 'table') return;
+  if (skipPrompt || !prompts.interactive || output.format !== 'table') return;
   const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
     import('./ceremony/resolve-cluster-or-namespace.ts'),
     import('./ceremony-command.ts'),

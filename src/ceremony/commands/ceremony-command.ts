@@ -2,7 +2,7 @@ import { dirname, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
 import { loadRosters, formatClusterOrNamespaceName } from './ceremony/resolve-cluster-or-namespace.ts';
@@ -26,7 +26,7 @@ export const ceremonyOptions = {
 export const shareCeremonyOptions = {
   ...ceremonyOptions,
   ...shareInputOptions,
-  ...remoteExchangeFolderOption,
+  ...remoteFolderOption,
 } as const;
 
 const { namespace: _, ...withoutNamespace } = shareCeremonyOptions;
@@ -56,44 +56,46 @@ export async function runCeremonyCommand(
     import('./ceremony/summary.ts'),
   ]);
   const path = script.file === undefined ? undefined : resolve(context.cwd, script.file);
-  const reviewed = path === undefined ? undefined : await loadCeremonyScript(await readTextFile(path), path);
-  if (reviewed !== undefined && reviewed.kind.name !== verb) {
+  const reviewedScript = path === undefined ? undefined : await loadCeremonyScript(await readTextFile(path), path);
+  if (reviewedScript !== undefined && reviewedScript.kind.name !== verb) {
     throw new QuorateError(
       'usage',
-      `the ceremony script is of the wrong kind for this command: ${reviewed.kind.name}`,
+      `the ceremony script is of the wrong kind for this command: ${reviewedScript.kind.name}`,
       {
         hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
       },
     );
   }
-  if (reviewed !== undefined && values.as !== undefined) {
+  if (reviewedScript !== undefined && values.as !== undefined) {
     throw new QuorateError('usage', '--as cannot be used with a ceremony script', {
       hint: 'Remove --as, and set the administrator in the ceremony script file.',
     });
   }
   const choice = pickClusterOptions(values);
-  const named =
-    Object.keys(choice).length > 0 || reviewed === undefined ? choice : { cluster: reviewed.script.cluster };
-  const cluster = await context.cluster(named);
-  if (reviewed !== undefined && reviewed.script.cluster !== cluster.name) {
+  const selection =
+    Object.keys(choice).length > 0 || reviewedScript === undefined
+      ? choice
+      : { cluster: reviewedScript.script.cluster };
+  const cluster = await context.cluster(selection);
+  if (reviewedScript !== undefined && reviewedScript.script.cluster !== cluster.name) {
     throw new QuorateError(
       'usage',
-      `the ceremony script is for the cluster ${reviewed.script.cluster}, not for ${cluster.name}`,
+      `the ceremony script is for the cluster ${reviewedScript.script.cluster}, not for ${cluster.name}`,
     );
   }
   const name = `quorate ${verb}`;
-  const place = formatClusterOrNamespaceName(cluster.name, cluster.namespace);
-  const write = async (): Promise<string> => {
-    const made = {
+  const targetName = formatClusterOrNamespaceName(cluster.name, cluster.namespace);
+  const generateScript = async (): Promise<string> => {
+    const fields = {
       ceremony: verb,
       cluster: cluster.name,
       namespace: cluster.namespace,
       administrator: values.as === undefined ? undefined : { name: values.as },
-      ...script.flags(place),
+      ...script.flags(targetName),
     };
-    return renderYaml(addRosterSshKeys(made, (await loadRosters(context, place)).roster));
+    return renderYaml(addRosterSshKeys(fields, (await loadRosters(context, targetName)).roster));
   };
-  const loaded = reviewed ?? (await loadCeremonyScript(await write(), name));
+  const loaded = reviewedScript ?? (await loadCeremonyScript(await generateScript(), name));
   return runCeremonyWithSummary(context, {
     loaded,
     scriptFile: script.file ?? name,

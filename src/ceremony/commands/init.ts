@@ -3,11 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import {
-  acceptFailedCheckOptions,
-  remoteExchangeFolderOption,
-  parseNameAndKeyFileOption,
-} from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption, parseNameAndKeyFileOption } from '../cli/common-options.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askWhetherCustodiansAreRemote, remoteCustodiansOption } from './remote-custodians-option.ts';
@@ -26,7 +22,7 @@ const options = {
   'insecure-plain-shares': { description: 'for testing only: write the shares and root token to plaintext files' },
   ...remoteCustodiansOption,
   ...acceptFailedCheckOptions,
-  ...remoteExchangeFolderOption,
+  ...remoteFolderOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -67,21 +63,21 @@ export const command = defineCommand({
         hint: 'Set remote-custodians to true or false in the ceremony script.',
       });
     }
-    const { cluster: wanted, namespace } = values;
-    const choice = omitUndefined({ cluster: wanted, namespace });
+    const { cluster: clusterOption, namespace } = values;
+    const choice = omitUndefined({ cluster: clusterOption, namespace });
     const script =
       file === undefined
         ? await buildScriptFromOptions(context, values, (await context.cluster(choice)).namespace)
         : await readTextFile(resolve(context.cwd, file));
     const loaded = await loadCeremonyScript(script, file ?? 'quorate init');
-    const named = values.cluster ?? loaded.script.cluster;
-    if (named !== loaded.script.cluster) {
+    const clusterName = values.cluster ?? loaded.script.cluster;
+    if (clusterName !== loaded.script.cluster) {
       throw new QuorateError(
         'usage',
-        `the ceremony script is for the cluster ${loaded.script.cluster}, not for ${named}`,
+        `the ceremony script is for the cluster ${loaded.script.cluster}, not for ${clusterName}`,
       );
     }
-    const cluster = await context.cluster({ ...choice, cluster: named });
+    const cluster = await context.cluster({ ...choice, cluster: clusterName });
     const scriptFolder = file === undefined ? context.cwd : dirname(resolve(context.cwd, file));
     return runCeremonyWithSummary(context, {
       loaded,
@@ -100,9 +96,9 @@ async function buildScriptFromOptions(
   namespace: string | undefined,
 ): Promise<string> {
   const { custodian: custodians = [], threshold, administrator } = flags;
-  const plain = flags['insecure-plain-shares'] === true;
-  const rootless = plain || namespace !== undefined;
-  if (custodians.length === 0 || threshold === undefined || (administrator === undefined && !rootless)) {
+  const isPlaintext = flags['insecure-plain-shares'] === true;
+  const needsNoAdministrator = isPlaintext || namespace !== undefined;
+  if (custodians.length === 0 || threshold === undefined || (administrator === undefined && !needsNoAdministrator)) {
     throw new QuorateError(
       'usage',
       'without a ceremony script, init needs --custodian (one per share), --threshold and --administrator',
@@ -121,7 +117,7 @@ async function buildScriptFromOptions(
   const { text, file } = await readCeremonyTemplate('init');
   const template = parseYamlDocument(text, looseObject({}), { file });
   const people = await Promise.all(
-    custodians.map((one) => parseNameAndKeyFileOption(context, one, { keyless: plain })),
+    custodians.map((one) => parseNameAndKeyFileOption(context, one, { keyless: isPlaintext })),
   );
   if (namespace !== undefined) {
     return renderYaml({
@@ -133,15 +129,15 @@ async function buildScriptFromOptions(
       'threshold': Number(threshold),
       'custodians': people,
       'remote-custodians': flags['remote-custodians'] === 'yes' ? true : undefined,
-      'insecure-plain-shares': plain ? true : undefined,
+      'insecure-plain-shares': isPlaintext ? true : undefined,
     });
   }
   const admin =
     administrator === undefined
       ? undefined
-      : await parseNameAndKeyFileOption(context, administrator, { keyless: plain });
+      : await parseNameAndKeyFileOption(context, administrator, { keyless: isPlaintext });
   // Tickets are encrypted to the custodians' keys, so skip the question for a lab without keys.
-  const isRemote = await askWhetherCustodiansAreRemote(context, flags['remote-custodians'], !plain);
+  const isRemote = await askWhetherCustodiansAreRemote(context, flags['remote-custodians'], !isPlaintext);
   if (isRemote === true) {
     context.output.warn(
       "remote custodians also need SSH keys: after the init, add each key's fingerprint to the custodian roster, under ssh. " +
@@ -160,6 +156,6 @@ async function buildScriptFromOptions(
     'witnesses': [],
     'people': [],
     'root-token': admin?.pgp === undefined ? undefined : { pgp: admin.pgp },
-    'insecure-plain-shares': plain ? true : undefined,
+    'insecure-plain-shares': isPlaintext ? true : undefined,
   });
 }

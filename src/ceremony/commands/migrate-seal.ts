@@ -26,17 +26,17 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     const { from, to } = values;
-    const flags = [from, to, values.stanza, values['old-stanza']].some((one) => one !== undefined);
-    if (file === undefined ? from === undefined || to === undefined : flags) {
+    const hasFlags = [from, to, values.stanza, values['old-stanza']].some((one) => one !== undefined);
+    if (file === undefined ? from === undefined || to === undefined : hasFlags) {
       throw new QuorateError('usage', 'migrate-seal needs either a ceremony script, or --from and --to', {
         hint: 'Recommended: run `quorate ceremony new migrate-seal` to create a script, then edit and review it.',
       });
     }
-    const text = async (name: 'stanza' | 'old-stanza'): Promise<Readonly<Record<string, string>>> => {
+    const readStanza = async (name: 'stanza' | 'old-stanza'): Promise<Readonly<Record<string, string>>> => {
       const path = values[name];
       return path === undefined ? {} : { [name]: await readTextFile(resolve(context.cwd, path)) };
     };
-    const stanzas = { ...(await text('stanza')), ...(await text('old-stanza')) };
+    const stanzas = { ...(await readStanza('stanza')), ...(await readStanza('old-stanza')) };
     return runCeremonyCommand(context, 'migrate-seal', values, {
       file,
       flags: (cluster) => ({ title: `Seal migration of ${cluster}`, from, to, ...stanzas }),

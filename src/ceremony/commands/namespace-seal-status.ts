@@ -18,16 +18,16 @@ export async function fetchNamespaceSealStatuses(
   namespaces: readonly string[],
 ): Promise<readonly NamespaceSealStatuses[]> {
   if (namespaces.length === 0) return [];
-  const held = context.heldLogin(cluster);
+  const cachedLogin = context.heldLogin(cluster);
   try {
-    const found: NamespaceSealStatuses[] = [];
+    const results: NamespaceSealStatuses[] = [];
     for (const namespace of namespaces) {
-      const { peers } = await context.enter(cluster, held.login, namespace);
-      found.push({ namespace, surveys: await fetchPeerStatuses(peers, { signal: context.signal }) });
+      const { peers } = await context.enter(cluster, cachedLogin.login, namespace);
+      results.push({ namespace, surveys: await fetchPeerStatuses(peers, { signal: context.signal }) });
     }
-    return found;
+    return results;
   } finally {
     // A token that cannot be revoked is not reported: it will expire.
-    await held.end();
+    await cachedLogin.end();
   }
 }

@@ -32,21 +32,21 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     const { record, snapshot, roster, on } = values;
-    const flags = [record, snapshot, roster, on].some((one) => one !== undefined);
-    if (file === undefined ? record === undefined : flags) {
+    const hasFlags = [record, snapshot, roster, on].some((one) => one !== undefined);
+    if (file === undefined ? record === undefined : hasFlags) {
       throw new QuorateError('usage', 'recover needs either a ceremony script or --record', {
         hint: 'Set --record to the ceremony folder of the failed rotation; its record identifies the snapshot.',
       });
     }
-    const path = (name: string, value: string | undefined): Readonly<Record<string, string>> =>
+    const pathField = (name: string, value: string | undefined): Readonly<Record<string, string>> =>
       value === undefined ? {} : { [name]: resolve(context.cwd, value) };
     return runCeremonyCommand(context, 'recover', values, {
       file,
       flags: (cluster) => ({
         title: `Recovery of ${cluster}`,
-        ...path('record', record),
-        ...path('snapshot', snapshot),
-        ...path('roster', roster),
+        ...pathField('record', record),
+        ...pathField('snapshot', snapshot),
+        ...pathField('roster', roster),
         ...omitUndefined({ peer: on }),
       }),
     });

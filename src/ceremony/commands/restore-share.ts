@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -30,7 +30,7 @@ export const command = defineCommand({
         "a file in the backup's pieces folder, with one custodian's encrypted part of the backup passphrase; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
-    ...remoteExchangeFolderOption,
+    ...remoteFolderOption,
     'as': ceremonyOptions.as,
     'records': ceremonyOptions.records,
     ...acceptFailedCheckOptions,

@@ -28,9 +28,9 @@ export async function runRotationCommand(
   file: string | undefined,
 ): Promise<undefined> {
   if (file !== undefined) return runCeremonyCommand(context, verb, values, { file, flags: () => ({}) });
-  const { custodian: people = [], threshold } = values;
+  const { custodian: custodianFlags = [], threshold } = values;
   if (values['auto-unseal'] === true) {
-    if (people.length > 0 || threshold !== undefined) {
+    if (custodianFlags.length > 0 || threshold !== undefined) {
       throw new QuorateError(
         'usage',
         '--auto-unseal issues no shares, and cannot be used with --custodian or --threshold',
@@ -41,7 +41,7 @@ export async function runRotationCommand(
       flags: (cluster) => ({ title: `New root key of ${cluster}`, seal: 'auto' }),
     });
   }
-  if (people.length === 0 || threshold === undefined || !/^\d{1,3}$/.test(threshold)) {
+  if (custodianFlags.length === 0 || threshold === undefined || !/^\d{1,3}$/.test(threshold)) {
     throw new QuorateError(
       'usage',
       `without a ceremony script, ${verb} needs --custodian (one per share) and --threshold N`,
@@ -50,7 +50,7 @@ export async function runRotationCommand(
       },
     );
   }
-  const custodians = await Promise.all(people.map((one) => parseNameAndKeyFileOption(context, one)));
+  const custodians = await Promise.all(custodianFlags.map((one) => parseNameAndKeyFileOption(context, one)));
   return runCeremonyCommand(context, verb, values, {
     flags: (cluster) => ({
       title: `New shares of ${cluster}`,

@@ -29,58 +29,61 @@ export const command = defineCommand({
   async run(context, values) {
     const cluster = await context.cluster(values);
     const { name, peers, config, namespace } = cluster;
-    const surveys = await fetchPeerStatuses(peers, { signal: context.signal });
-    assertNoUsageError(surveys);
-    const listed = (config?.namespaces ?? []).map(({ path }) => path);
-    const wanted = namespace === undefined || listed.includes(namespace) ? listed : [...listed, namespace];
-    const inner = await fetchNamespaceSealStatuses(context, cluster, wanted);
+    const statuses = await fetchPeerStatuses(peers, { signal: context.signal });
+    assertNoUsageError(statuses);
+    const configuredNamespaces = (config?.namespaces ?? []).map(({ path }) => path);
+    const namespacePaths =
+      namespace === undefined || configuredNamespaces.includes(namespace)
+        ? configuredNamespaces
+        : [...configuredNamespaces, namespace];
+    const namespaceStatuses = await fetchNamespaceSealStatuses(context, cluster, namespacePaths);
     const { paint } = context.output;
-    const namespaces = inner.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
+    const namespaces = namespaceStatuses.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
     const remarks = [
-      ...diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length }),
+      ...diagnoseCluster(statuses, { isWhole: config?.peers.length === peers.length }),
       ...warnOfPodsWithoutTls(peers).map(({ code, message }) => ({ code, text: message })),
-      ...(await diagnoseReplication(surveys, context.signal)),
+      ...(await diagnoseReplication(statuses, context.signal)),
     ];
     const result = {
       cluster: name,
-      peers: surveys.map(toJson),
-      ...(inner.length === 0 ? {} : { namespaces }),
+      peers: statuses.map(toJson),
+      ...(namespaceStatuses.length === 0 ? {} : { namespaces }),
       ...(remarks.length === 0 ? {} : { remarks }),
     };
     context.output.result(result, (width) => {
-      const colour = (survey: PeerStatus): string => {
-        const word = formatPeerState(survey);
-        if (isPeerUnsealed(survey)) return paint.good(word);
-        return survey.state === 'unreachable' ? paint.bad(word) : paint.warn(word);
+      const colour = (status: PeerStatus): string => {
+        const label = formatPeerState(status);
+        if (isPeerUnsealed(status)) return paint.good(label);
+        return status.state === 'unreachable' ? paint.bad(label) : paint.warn(label);
       };
-      const rows = surveys.map((survey) => [
-        survey.peer.name,
-        colour(survey),
-        formatUnsealProgress(survey),
-        survey.seal?.type ?? '',
-        survey.seal === undefined ? '' : `${survey.seal.flavour} ${survey.seal.version}`,
-        survey.peer.address,
+      const rows = statuses.map((status) => [
+        status.peer.name,
+        colour(status),
+        formatUnsealProgress(status),
+        status.seal?.type ?? '',
+        status.seal === undefined ? '' : `${status.seal.flavour} ${status.seal.version}`,
+        status.peer.address,
       ]);
-      const innerRows = inner.flatMap((one) =>
-        one.surveys.map((survey) => [
+      const namespaceRows = namespaceStatuses.flatMap((one) =>
+        one.surveys.map((status) => [
           one.namespace,
-          survey.peer.name,
-          colour(survey),
-          formatUnsealProgress(survey),
-          survey.fault?.message ?? '',
+          status.peer.name,
+          colour(status),
+          formatUnsealProgress(status),
+          status.fault?.message ?? '',
         ]),
       );
       return [
         ...formatTableToWidth(rows, ['peer', 'state', 'progress', 'seal', 'version', 'address'], width),
-        ...formatPeerErrors(surveys),
+        ...formatPeerErrors(statuses),
         ...remarks.flatMap(({ text }) => ['', ...wrapLines(text)]),
-        ...(innerRows.length === 0
+        ...(namespaceRows.length === 0
           ? []
-          : ['', ...formatTableToWidth(innerRows, ['namespace', 'peer', 'state', 'progress', ''], width)]),
+          : ['', ...formatTableToWidth(namespaceRows, ['namespace', 'peer', 'state', 'progress', ''], width)]),
       ];
     });
-    const all = [...surveys, ...inner.flatMap((one) => one.surveys)];
-    const ready = all.every(isPeerUnsealed);
+    const allStatuses = [...statuses, ...namespaceStatuses.flatMap((one) => one.surveys)];
+    const ready = allStatuses.every(isPeerUnsealed);
     return ready ? EXIT.done : EXIT.sealed;
   },
 });
@@ -89,22 +92,22 @@ export const command = defineCommand({
  * Keeps a local error, such as a missing file, from being shown as a server state.
  * @throws QuorateError the usage error, if all peers failed with the same one.
  */
-function assertNoUsageError(surveys: readonly PeerStatus[]): void {
-  const [first] = surveys;
-  const fault = first?.fault;
-  if (fault === undefined || ERROR_CODES[fault.code] !== EXIT.usage) return;
-  if (surveys.some((one) => one.fault?.code !== fault.code)) return;
-  throw new QuorateError(fault.code, fault.message, omitUndefined({ hint: fault.hint }));
+function assertNoUsageError(statuses: readonly PeerStatus[]): void {
+  const [first] = statuses;
+  const error = first?.fault;
+  if (error === undefined || ERROR_CODES[error.code] !== EXIT.usage) return;
+  if (statuses.some((one) => one.fault?.code !== error.code)) return;
+  throw new QuorateError(error.code, error.message, omitUndefined({ hint: error.hint }));
 }
 
 /** Formats the errors of unresponsive peers, followed by each distinct hint once. */
-function formatPeerErrors(surveys: readonly PeerStatus[]): string[] {
-  const faults = surveys.flatMap(({ peer, fault }) => (fault === undefined ? [] : [{ peer, fault }]));
-  if (faults.length === 0) return [];
-  const hints = new Set(faults.flatMap(({ fault }) => fault.hint ?? []));
+function formatPeerErrors(statuses: readonly PeerStatus[]): string[] {
+  const failures = statuses.flatMap(({ peer, fault }) => (fault === undefined ? [] : [{ peer, fault }]));
+  if (failures.length === 0) return [];
+  const hints = new Set(failures.flatMap(({ fault }) => fault.hint ?? []));
   return [
     '',
-    ...faults.flatMap(({ peer, fault }) => wrapLines(prefixWithPeerName(peer.name, fault.message))),
+    ...failures.flatMap(({ peer, fault }) => wrapLines(prefixWithPeerName(peer.name, fault.message))),
     ...[...hints].flatMap((hint) => wrapLines(hint, 80, '  ')),
   ];
 }
@@ -113,9 +116,9 @@ function formatUnsealProgress({ seal }: PeerStatus): string {
   return seal === undefined ? '' : `${seal.progress}/${seal.threshold} of ${seal.shares}`;
 }
 
-function formatPeerState(survey: PeerStatus): string {
-  const { state, seal } = survey;
-  if (isRemovedFromRaft(survey)) return 'removed';
+function formatPeerState(status: PeerStatus): string {
+  const { state, seal } = status;
+  if (isRemovedFromRaft(status)) return 'removed';
   return seal?.migration === true ? `${state}, migrating` : state;
 }
 

@@ -5,7 +5,7 @@ import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts
 import { isPeerUnsealed, type PeerStatus } from '../cluster/peer-status.ts';
 import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
-import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import {
   findConfiguredClusterNameByAddress,
@@ -39,7 +39,7 @@ export const command = defineCommand({
     'reset': { description: 'discard the shares submitted earlier, and start again' },
     'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptFailedCheckOptions,
-    ...remoteExchangeFolderOption,
+    ...remoteFolderOption,
   },
   examples: [
     { command: 'quorate unseal', text: 'custodians enter their unseal key shares at a hidden prompt' },
@@ -71,10 +71,10 @@ export const command = defineCommand({
       import('./ceremony/runner.ts'),
       import('../cluster/peer-status.ts'),
     ]);
-    const shown = (survey: PeerStatus): PeerStateRow => ({
-      name: survey.peer.name,
-      state: survey.state,
-      detail: describePeerState(survey),
+    const toRow = (status: PeerStatus): PeerStateRow => ({
+      name: status.peer.name,
+      state: status.state,
+      detail: describePeerState(status),
     });
     // A server selected by an address that quorate.yaml lists is unsealed with that cluster's roster.
     const name = (await findConfiguredClusterNameByAddress(context, cluster, undefined)) ?? cluster.name;
@@ -87,7 +87,7 @@ export const command = defineCommand({
       'unlisted-share': values['unlisted-share'] ?? false,
     });
     let record: string | undefined;
-    let left: { readonly why: string; readonly next: string } | undefined;
+    let incomplete: { readonly why: string; readonly next: string } | undefined;
     try {
       await runOrResumeCeremony(context, {
         loaded: await loadCeremonyScript(text, 'quorate unseal'),
@@ -101,60 +101,61 @@ export const command = defineCommand({
       });
     } catch (error) {
       if (!isQuorateError(error, 'sealed')) throw error;
-      left = { why: error.message, next: error.hint ?? '' };
+      incomplete = { why: error.message, next: error.hint ?? '' };
     }
     const { signal } = context;
     // With only some peers selected, it is unknown whether enough are unsealed for an election.
     const isWhole = cluster.config?.peers.length === cluster.peers.length;
-    if (isWhole && left === undefined && cluster.namespace === undefined) {
+    if (isWhole && incomplete === undefined && cluster.namespace === undefined) {
       const run = { cluster: { name: cluster.name, peers: cluster.peers }, signal };
       // Ignore errors: the unseal is complete, and the table below shows any peer that fails now.
       await context.output.progress('waiting for an active node', () =>
         waitForActivePeer(run, hasUnsealedStandby).catch(rethrowUnexpected),
       );
     }
-    const outer = cluster.namespace === undefined ? await fetchPeerStatuses(cluster.peers, { signal }) : [];
-    const remarks = isWhole && left === undefined ? diagnoseCluster(outer, { isWhole }) : [];
-    const peers = outer.map(shown);
-    const named = values.peer === undefined ? (cluster.config?.namespaces ?? []).map(({ path }) => path) : [];
+    const statuses = cluster.namespace === undefined ? await fetchPeerStatuses(cluster.peers, { signal }) : [];
+    const remarks = isWhole && incomplete === undefined ? diagnoseCluster(statuses, { isWhole }) : [];
+    const peers = statuses.map(toRow);
+    const configuredNamespaces =
+      values.peer === undefined ? (cluster.config?.namespaces ?? []).map(({ path }) => path) : [];
     const namespaces = await fetchNamespaceSealStatuses(
       context,
       cluster,
-      cluster.namespace === undefined ? named : [cluster.namespace],
+      cluster.namespace === undefined ? configuredNamespaces : [cluster.namespace],
     );
-    const inner = namespaces.map(({ namespace, surveys }) => ({ name: namespace, peers: surveys.map(shown) }));
-    const all = [...peers, ...inner.flatMap((one) => one.peers)];
-    const open = peers.filter(isPeerUnsealed).length;
-    const unsealed =
+    const namespaceRows = namespaces.map(({ namespace, surveys }) => ({ name: namespace, peers: surveys.map(toRow) }));
+    const allRows = [...peers, ...namespaceRows.flatMap((one) => one.peers)];
+    const unsealedCount = peers.filter(isPeerUnsealed).length;
+    const summary =
       cluster.namespace === undefined
-        ? `${open} of ${peers.length} peers unsealed.`
-        : `${cluster.namespace}: ${all.every(isPeerUnsealed) ? 'unsealed' : 'sealed'}.`;
+        ? `${unsealedCount} of ${peers.length} peers unsealed.`
+        : `${cluster.namespace}: ${allRows.every(isPeerUnsealed) ? 'unsealed' : 'sealed'}.`;
     // A peer that was just unsealed may have gone down again.
-    left ??= all.every(isPeerUnsealed)
+    incomplete ??= allRows.every(isPeerUnsealed)
       ? undefined
       : {
-          why: unsealed,
+          why: summary,
           next: `When the remaining peers are ready, run: quorate unseal${cluster.namespace === undefined ? '' : ` --namespace ${cluster.namespace}`}`,
         };
     context.output.result(
       {
         cluster: cluster.name,
-        unsealed: open,
+        unsealed: unsealedCount,
         peers,
-        ...(inner.length === 0 ? {} : { namespaces: inner }),
-        ...(left ?? {}),
+        ...(namespaceRows.length === 0 ? {} : { namespaces: namespaceRows }),
+        ...(incomplete ?? {}),
         ...(remarks.length === 0 ? {} : { remarks }),
         ...omitUndefined({ record }),
       },
       () => [
         ...(cluster.namespace === undefined ? formatPeerStates(peers, 'state') : []),
-        ...inner.flatMap((one) => formatPeerStates(one.peers, one.name)),
+        ...namespaceRows.flatMap((one) => formatPeerStates(one.peers, one.name)),
         '',
-        ...(left === undefined ? [unsealed] : [...wrapLines(left.why), ...wrapLines(left.next)]),
+        ...(incomplete === undefined ? [summary] : [...wrapLines(incomplete.why), ...wrapLines(incomplete.next)]),
         ...remarks.flatMap(({ text }) => wrapLines(text)),
         ...(record === undefined ? [] : [`record  ${relative(context.cwd, record) || record}`]),
       ],
     );
-    return left === undefined ? EXIT.done : EXIT.sealed;
+    return incomplete === undefined ? EXIT.done : EXIT.sealed;
   },
 });

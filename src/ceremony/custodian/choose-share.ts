@@ -19,46 +19,46 @@ export function selectStoredShare(
   { shares, damaged }: ShareInventory,
   { cluster, generation, id }: StoredShareSelector,
 ): StoredShareWithState {
-  const ofCluster = shares.filter((one) => (cluster ?? one.cluster) === one.cluster && (id ?? one.id) === one.id);
-  const clusters = [...new Set(ofCluster.map((one) => one.cluster))];
+  const clusterShares = shares.filter((one) => (cluster ?? one.cluster) === one.cluster && (id ?? one.id) === one.id);
+  const clusters = [...new Set(clusterShares.map((one) => one.cluster))];
   if (clusters.length > 1) {
     throw new QuorateError('usage', `you have shares of several clusters: ${clusters.join(', ')}`, {
       hint: 'Name one with --cluster.',
     });
   }
-  const fitting = ofCluster.filter((one) => {
+  const matches = clusterShares.filter((one) => {
     if (generation === undefined) return id !== undefined || one.state === 'live';
     return one.generation === generation && (id !== undefined || one.state !== 'void');
   });
   // The same share may be stored twice, after a restore from paper: the later copy is encrypted to the later key.
-  const latest = fitting.at(-1);
-  if (latest === undefined) throw createNotStoredError(ofCluster, generation, damaged);
+  const latest = matches.at(-1);
+  if (latest === undefined) throw createNotStoredError(clusterShares, generation, damaged);
   const fingerprints = latest.fingerprints.map((fingerprint) => ({ fingerprint }));
-  if (fitting.every((one) => matchesRosterEntry(one, fingerprints))) return latest;
-  throw new QuorateError('usage', `${fitting.length} different stored shares of ${latest.cluster} match`, {
+  if (matches.every((one) => matchesRosterEntry(one, fingerprints))) return latest;
+  throw new QuorateError('usage', `${matches.length} different stored shares of ${latest.cluster} match`, {
     hint: `Name one with --id. ${LIST_HINT}`,
   });
 }
 
 function createNotStoredError(
-  ofCluster: readonly StoredShareWithState[],
+  clusterShares: readonly StoredShareWithState[],
   generation: number | undefined,
   damaged: readonly string[],
 ): QuorateError {
-  const damage = damaged.length === 0 ? '' : ` Corrupt files were ignored: ${damaged.join(', ')}.`;
-  const error = (message: string, hint: string): QuorateError =>
-    new QuorateError('share-not-stored', message, { hint: `${hint}${damage}` });
-  const add = 'Add your share with `quorate custodian add-share FILE`.';
-  const latest = ofCluster.at(-1);
-  if (latest === undefined) return error('no such share is stored on this machine', `${LIST_HINT} ${add}`);
+  const corruptionNotice = damaged.length === 0 ? '' : ` Corrupt files were ignored: ${damaged.join(', ')}.`;
+  const createError = (message: string, hint: string): QuorateError =>
+    new QuorateError('share-not-stored', message, { hint: `${hint}${corruptionNotice}` });
+  const addHint = 'Add your share with `quorate custodian add-share FILE`.';
+  const latest = clusterShares.at(-1);
+  if (latest === undefined) return createError('no such share is stored on this machine', `${LIST_HINT} ${addHint}`);
   if (generation !== undefined) {
-    return error(
+    return createError(
       `no usable share of generation ${generation} of ${latest.cluster} is stored on this machine`,
-      `${LIST_HINT} ${add}`,
+      `${LIST_HINT} ${addHint}`,
     );
   }
   const cause = latest.reason === undefined ? `is ${latest.state}.` : `has an unknown state: ${latest.reason}`;
-  return error(
+  return createError(
     `none of your stored shares of ${latest.cluster} is known to be the current one`,
     `The latest share, of generation ${latest.generation}, ${cause} To use it anyway, give --id ${latest.id}.`,
   );

@@ -61,21 +61,21 @@ export async function saveCustodianIdentity(
 ): Promise<CustodianIdentity> {
   await ensurePrivateFolder(home);
   const folder = join(home, IDENTITY_FOLDER);
-  const draft = await mkdtemp(`${folder}.new-`).catch((error: unknown) => {
+  const tempFolder = await mkdtemp(`${folder}.new-`).catch((error: unknown) => {
     throw toFileError(home, error);
   });
   try {
-    const { publicKeyFile, secretKeyFile } = addKeyFilePaths(draft, description);
+    const { publicKeyFile, secretKeyFile } = addKeyFilePaths(tempFolder, description);
     await writeNewFile(secretKeyFile, keys.secretKey);
     await writeNewFile(publicKeyFile, keys.publicKey);
-    await writeNewFile(join(draft, DESCRIPTION_FILE), renderYaml(description));
+    await writeNewFile(join(tempFolder, DESCRIPTION_FILE), renderYaml(description));
     // A rename never replaces a folder that has files in it.
-    await rename(draft, folder).catch((error: unknown) => {
+    await rename(tempFolder, folder).catch((error: unknown) => {
       assertNoCustodianIdentity(home);
       throw toFileError(folder, error);
     });
   } finally {
-    await rm(draft, { recursive: true, force: true });
+    await rm(tempFolder, { recursive: true, force: true });
   }
   await syncFolder(home);
   return addKeyFilePaths(folder, description);

@@ -22,10 +22,10 @@ export async function readIssuedShareFileInfo(path: string, message: Uint8Array)
   const folder = dirname(path);
   const { lines } = await readRecord(join(folder, '..', RECORD_FILE)).catch(() => ({ lines: [] }));
   const replacement = findReplacement(lines, basename(folder));
-  const [opening] = filterRecordLines(lines, 'ceremony.opened');
+  const [opened] = filterRecordLines(lines, 'ceremony.opened');
   const issued = filterRecordLines(lines, 'share.issued').find(({ ciphertext }) => ciphertext === sha256(message));
-  if (opening === undefined || issued === undefined) return { replacement };
-  const { cluster, namespace, id, kind } = opening;
+  if (opened === undefined || issued === undefined) return { replacement };
+  const { cluster, namespace, id, kind } = opened;
   const proved = filterRecordLines(lines, 'share.proved').find(({ seq }) => seq > issued.seq);
   return {
     cluster: namespace === undefined ? cluster : `${cluster}/${namespace}`,
@@ -36,9 +36,9 @@ export async function readIssuedShareFileInfo(path: string, message: Uint8Array)
   };
 }
 
-function findReplacement(lines: readonly RecordLine[], set: string): string | undefined {
+function findReplacement(lines: readonly RecordLine[], setFolder: string): string | undefined {
   const sets = listIssuedShareSets(lines);
-  if (sets.find(({ folder }) => folder === set)?.state !== 'void') return undefined;
+  if (sets.find(({ folder }) => folder === setFolder)?.state !== 'void') return undefined;
   const newest = sets.at(-1);
   return newest === undefined || newest.state === 'void'
     ? 'The shares that were valid before this one was issued are still valid.'

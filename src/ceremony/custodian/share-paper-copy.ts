@@ -26,18 +26,18 @@ interface PaperLine {
 /** Renders the sheet to print. The caller wipes it. */
 export function renderSharePaperCopy(
   share: Secret,
-  facts: { readonly cluster: string; readonly generation: number; readonly holder: string },
+  details: { readonly cluster: string; readonly generation: number; readonly holder: string },
 ): Secret {
   const encode = (...lines: readonly string[]): Uint8Array => new TextEncoder().encode(lines.join('\n'));
-  const head = encode(
+  const header = encode(
     'SECRET. Paper copy of a share, also called an unseal or recovery key.',
     '',
-    `Cluster     ${facts.cluster}`,
-    `Generation  ${facts.generation}`,
-    `Holder      ${facts.holder}`,
+    `Cluster     ${details.cluster}`,
+    `Generation  ${details.generation}`,
+    `Holder      ${details.holder}`,
     '',
   );
-  const foot = encode(
+  const footer = encode(
     '',
     '',
     'The digits are 0-9 and a-f. Each line ends with a checksum in parentheses.',
@@ -51,18 +51,18 @@ export function renderSharePaperCopy(
     '',
   );
   const text = share.expose((bytes) => encodeSecretHex(bytes));
-  const parts = [head];
+  const parts = [header];
   text.expose((digits) => {
     for (let line = 1; line <= PAPER_COPY_LINE_COUNT; line += 1) {
       const end = line === PAPER_COPY_LINE_COUNT ? digits.length : line * LINE_DIGITS;
       parts.push(encode('', `    ${line}:`));
-      for (let at = (line - 1) * LINE_DIGITS; at < end; at += GROUP_DIGITS) {
-        parts.push(encode(' '), digits.slice(at, at + GROUP_DIGITS));
+      for (let offset = (line - 1) * LINE_DIGITS; offset < end; offset += GROUP_DIGITS) {
+        parts.push(encode(' '), digits.slice(offset, offset + GROUP_DIGITS));
       }
       parts.push(encode('  ('), computeChecksum([digits.subarray(0, end)]), encode(')'));
     }
   });
-  const sheet = concatBytes([...parts, foot]);
+  const sheet = concatBytes([...parts, footer]);
   try {
     return new Secret(sheet);
   } finally {
@@ -79,15 +79,19 @@ export function renderSharePaperCopy(
 export function parseSharePaperCopy(text: Uint8Array): Uint8Array | undefined {
   return withLines(text, (lines) => {
     if (!lines.some(isPlausiblePaperLine)) return undefined;
-    const correct = countCorrectLines(lines);
-    if (correct < lines.length) throw createMistypedLineError(correct + 1);
+    const validLineCount = countCorrectLines(lines);
+    if (validLineCount < lines.length) throw createMistypedLineError(validLineCount + 1);
     const digits = concatBytes(lines.map((line) => line.digits));
-    const share = correct === PAPER_COPY_LINE_COUNT ? decodeHex(digits, digits.length >> 1) : undefined;
+    const share = validLineCount === PAPER_COPY_LINE_COUNT ? decodeHex(digits, digits.length >> 1) : undefined;
     digits.fill(0);
     if (share !== undefined) return share;
-    throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or has no checksum`, {
-      hint: 'Enter all four lines of the paper copy, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
-    });
+    throw new QuorateError(
+      'share-invalid',
+      `line ${validLineCount + 1} of the paper copy is missing, or has no checksum`,
+      {
+        hint: 'Enter all four lines of the paper copy, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
+      },
+    );
   });
 }
 
@@ -103,11 +107,11 @@ function createMistypedLineError(number: number): QuorateError {
 }
 
 function countCorrectLines(lines: readonly PaperLine[]): number {
-  const wrong = lines.findIndex(({ checksum }, index) => {
+  const firstInvalid = lines.findIndex(({ checksum }, index) => {
     const expected = computeChecksum(lines.slice(0, index + 1).map(({ digits }) => digits));
     return Buffer.compare(expected, checksum) !== 0;
   });
-  return wrong < 0 ? lines.length : wrong;
+  return firstInvalid < 0 ? lines.length : firstInvalid;
 }
 
 function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
@@ -120,20 +124,23 @@ function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
  * Distinguishes a line with a few typing errors from prose with parentheses, which may surround a share in an email.
  */
 function isPlausiblePaperLine({ digits, checksum }: PaperLine): boolean {
-  const hexadecimal = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
-  return hexadecimal >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;
+  const hexDigitCount = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
+  return hexDigitCount >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;
 }
 
 function withLines<T>(text: Uint8Array, use: (lines: readonly PaperLine[]) => T): T {
   const lines: PaperLine[] = [];
   let start = 0;
-  let open = -1;
-  for (const [at, character] of text.entries()) {
-    if (character === OPEN) open = at;
-    if (character === CLOSE && open >= start) {
-      lines.push({ digits: normalise(text.subarray(start, open)), checksum: normalise(text.subarray(open + 1, at)) });
+  let openIndex = -1;
+  for (const [offset, character] of text.entries()) {
+    if (character === OPEN) openIndex = offset;
+    if (character === CLOSE && openIndex >= start) {
+      lines.push({
+        digits: normalise(text.subarray(start, openIndex)),
+        checksum: normalise(text.subarray(openIndex + 1, offset)),
+      });
     }
-    if (character === CLOSE || character === COLON || character === NEWLINE || character === RETURN) start = at + 1;
+    if (character === CLOSE || character === COLON || character === NEWLINE || character === RETURN) start = offset + 1;
   }
   try {
     return use(lines);
@@ -144,7 +151,8 @@ function withLines<T>(text: Uint8Array, use: (lines: readonly PaperLine[]) => T)
 
 /** Returns a copy in lower case, without whitespace. */
 function normalise(text: Uint8Array): Uint8Array {
-  const dense = stripWhitespaceBytes(text);
-  for (const [at, character] of dense.entries()) if (parseHexDigit(character) >= 10) dense[at] = character | 0x20;
-  return dense;
+  const stripped = stripWhitespaceBytes(text);
+  for (const [offset, character] of stripped.entries())
+    if (parseHexDigit(character) >= 10) stripped[offset] = character | 0x20;
+  return stripped;
 }

@@ -30,9 +30,9 @@ export async function buildShareInventory(home: string, reviewed: readonly Roste
   const { entries, damaged } = await readCustodianShareStore(home);
   const shares: StoredShareWithState[] = [];
   for (const entry of entries) {
-    const own = reviewed.find(({ cluster }) => cluster === entry.cluster);
-    const marked = await readLastCeremonyRoster(home, entry.cluster);
-    shares.push({ ...entry, ...evaluate(entry, entries, own, marked) });
+    const reviewedRoster = reviewed.find(({ cluster }) => cluster === entry.cluster);
+    const saved = await readLastCeremonyRoster(home, entry.cluster);
+    shares.push({ ...entry, ...evaluate(entry, entries, reviewedRoster, saved) });
   }
   return { shares, damaged };
 }
@@ -41,27 +41,24 @@ function evaluate(
   entry: ShareStoreEntry,
   entries: readonly ShareStoreEntry[],
   reviewed: Roster | undefined,
-  marked: RosterFromLastJoinedCeremony | undefined,
+  saved: RosterFromLastJoinedCeremony | undefined,
 ): Evaluation {
-  if (reviewed !== undefined && marked !== undefined) {
-    const roster = chooseRoster(reviewed, marked);
+  if (reviewed !== undefined && saved !== undefined) {
+    const roster = chooseRoster(reviewed, saved);
     if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
     return createUnknownState(
       'the roster named in quorate.yaml contradicts the roster saved from the last ceremony that you joined. Pull the current roster.',
     );
   }
-  const roster = reviewed ?? marked?.roster;
+  const roster = reviewed ?? saved?.roster;
   if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
   return createUnknownState('there is no roster. Run this in the folder of quorate.yaml, or give --config.');
 }
 
 /** Returns the roster that is in effect; undefined when the two contradict each other. */
-function chooseRoster(
-  reviewed: Roster,
-  { roster: marked, markedAt }: RosterFromLastJoinedCeremony,
-): Roster | undefined {
-  if (haveCommonShare(marked.shares, reviewed.shares)) return reviewed;
-  if (haveCommonShare(marked.previous ?? [], reviewed.shares)) return marked;
+function chooseRoster(reviewed: Roster, { roster: saved, markedAt }: RosterFromLastJoinedCeremony): Roster | undefined {
+  if (haveCommonShare(saved.shares, reviewed.shares)) return reviewed;
+  if (haveCommonShare(saved.previous ?? [], reviewed.shares)) return saved;
   // The reviewed roster is a later generation, or belongs to a new cluster with this name. If its shares were verified
   // before `markedAt`, a snapshot was restored or the cluster was initialised again since.
   return getLastShareVerificationTime(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
@@ -83,12 +80,12 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
           'the share is older than the roster, which does not list it. The cluster may have been initialised again.',
         );
   }
-  const peers =
+  const sameGeneration =
     entry.generation === roster.generation
       ? roster.shares
       : previous.filter(({ generation }) => generation === entry.generation);
   // Fingerprints with different salts cannot be compared without the share.
-  if (peers.some(({ x }) => x === entry.x)) {
+  if (sameGeneration.some(({ x }) => x === entry.x)) {
     return createUnknownState(
       `the share must be decrypted to check whether the custodian roster lists it. Run: quorate custodian add-share ${entry.file}`,
     );
@@ -101,7 +98,7 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
       ((other.ceremony !== undefined && other.ceremony === entry.ceremony) ||
         (other.generation < entry.generation && other.storedAt < entry.storedAt && isBeforeRoster)),
   );
-  const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
+  const isComplete = sameGeneration.length > 0 && (roster.unlisted ?? 0) === 0;
   return isSameHistory && isComplete
     ? { state: 'void' }
     : createUnknownState(

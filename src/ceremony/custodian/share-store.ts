@@ -67,7 +67,7 @@ export async function saveCustodianShare(
   share: Omit<StoredCustodianShare, 'file'>,
   message: Uint8Array,
 ): Promise<StoredCustodianShare> {
-  const { fingerprint, ...facts } = share;
+  const { fingerprint, ...details } = share;
   const folder = clusterFolder(home, share.cluster);
   await ensurePrivateFolder(folder);
   const id = createHash('sha256').update(message).digest('hex').slice(0, ID_LENGTH);
@@ -81,10 +81,10 @@ export async function saveCustodianShare(
       hint: 'Check the disk, or set QUORATE_CUSTODIAN_HOME to a folder on another one.',
     });
   }
-  const known = await readEntry(descriptionPath(file), id).catch(() => undefined);
-  if (known === undefined || !matchesRosterEntry(known, [share])) {
-    const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString() };
-    await writeEntry({ ...entry, fingerprints: [...(known?.fingerprints ?? []), fingerprint] });
+  const existing = await readEntry(descriptionPath(file), id).catch(() => undefined);
+  if (existing === undefined || !matchesRosterEntry(existing, [share])) {
+    const entry = existing ?? { ...details, id, file, storedAt: new Date().toISOString() };
+    await writeEntry({ ...entry, fingerprints: [...(existing?.fingerprints ?? []), fingerprint] });
   }
   // Sync the parent folders too, because they may be new.
   for (const parent of [dirname(folder), resolve(home)]) await syncFolder(parent);
@@ -97,13 +97,13 @@ export async function findCustodianShare(
   roster: Roster,
   holder: string,
 ): Promise<StoredCustodianShare | undefined> {
-  const listed = roster.shares.find((one) => slugifyPersonName(one.holder) === slugifyPersonName(holder));
-  if (listed === undefined) return undefined;
+  const rosterEntry = roster.shares.find((one) => slugifyPersonName(one.holder) === slugifyPersonName(holder));
+  if (rosterEntry === undefined) return undefined;
   const { entries } = await readCustodianShareStore(home);
-  const entry = entries.findLast((one) => matchesRosterEntry(one, [listed]));
+  const entry = entries.findLast((one) => matchesRosterEntry(one, [rosterEntry]));
   if (entry === undefined) return undefined;
   const { cluster, generation, ceremony, x, file } = entry;
-  return { cluster, generation, holder: entry.holder, ceremony, x, fingerprint: listed.fingerprint, file };
+  return { cluster, generation, holder: entry.holder, ceremony, x, fingerprint: rosterEntry.fingerprint, file };
 }
 
 /** Records that a ceremony has completed with this roster in effect. The reviewed roster may be older for a while. */
@@ -118,10 +118,11 @@ export async function saveLastCeremonyRoster(home: string, roster: Roster): Prom
  * Marks the stored shares that a roster lists, so that they are still known as old after the cluster is reinitialised.
  */
 export async function markStoredSharesListedInRoster(home: string, roster: Roster): Promise<void> {
-  const listed = [...roster.shares, ...(roster.previous ?? [])];
+  const rosterEntries = [...roster.shares, ...(roster.previous ?? [])];
   const inEffectAt = new Date(getLastShareVerificationTime(roster) || Date.now()).toISOString();
   for (const entry of (await readCustodianShareStore(home)).entries) {
-    if (entry.inEffectAt === undefined && matchesRosterEntry(entry, listed)) await writeEntry({ ...entry, inEffectAt });
+    if (entry.inEffectAt === undefined && matchesRosterEntry(entry, rosterEntries))
+      await writeEntry({ ...entry, inEffectAt });
   }
 }
 
@@ -133,9 +134,9 @@ export async function readLastCeremonyRoster(
   home: string,
   cluster: string,
 ): Promise<RosterFromLastJoinedCeremony | undefined> {
-  const mark = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), lastRosterSchema));
+  const saved = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), lastRosterSchema));
   // Two names that differ in case share a folder on macOS.
-  return mark?.roster.cluster === cluster ? mark : undefined;
+  return saved?.roster.cluster === cluster ? saved : undefined;
 }
 
 /** Lists the shares in the order in which they were stored. One damaged file does not hide the others. */
@@ -171,9 +172,9 @@ export async function deleteCustodianShare({ file }: ShareStoreEntry): Promise<v
 /** Reports whether any of the roster entries has a fingerprint of this share. */
 export function matchesRosterEntry(
   entry: ShareStoreEntry,
-  listed: readonly { readonly fingerprint: ShareFingerprint }[],
+  rosterEntries: readonly { readonly fingerprint: ShareFingerprint }[],
 ): boolean {
-  return listed.some(({ fingerprint }) =>
+  return rosterEntries.some(({ fingerprint }) =>
     entry.fingerprints.some(({ salt, sha256 }) => salt === fingerprint.salt && sha256 === fingerprint.sha256),
   );
 }

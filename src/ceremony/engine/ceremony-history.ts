@@ -32,14 +32,14 @@ export async function listRecordedCeremonies(records: string): Promise<readonly 
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
     throw error;
   });
-  const attempts: PastCeremony[] = [];
+  const ceremonies: PastCeremony[] = [];
   for (const entry of entries) {
     if (!entry.isDirectory() || entry.name.startsWith('.')) continue;
     const folder = join(records, entry.name);
-    if (existsSync(join(folder, RECORD_FILE))) attempts.push(await readRecordedCeremony(folder));
+    if (existsSync(join(folder, RECORD_FILE))) ceremonies.push(await readRecordedCeremony(folder));
   }
   const time = ({ opened, id }: PastCeremony): string => opened?.time ?? id;
-  return attempts.sort((a, b) => time(b).localeCompare(time(a)));
+  return ceremonies.sort((a, b) => time(b).localeCompare(time(a)));
 }
 
 /**
@@ -60,12 +60,12 @@ export async function findUnfinishedKeyChangeCeremony(
   records: string,
   { cluster, namespace }: { readonly cluster: string; readonly namespace?: string | undefined },
 ): Promise<PastCeremony | undefined> {
-  for (const attempt of await listRecordedCeremonies(records)) {
-    const { state, opened } = attempt;
-    const isOfPlace = opened?.mode !== 'REHEARSAL' && opened?.cluster === cluster && opened.namespace === namespace;
-    if (!isOfPlace || state === 'nothing happened' || !KEY_CHANGING_KINDS.has(opened.kind)) continue;
-    if (state === 'unfinished' && opened.kind === 'restore-snapshot' && !(await hasSentSnapshot(attempt))) continue;
-    return state === 'unfinished' ? attempt : undefined;
+  for (const ceremony of await listRecordedCeremonies(records)) {
+    const { state, opened } = ceremony;
+    const isSameTarget = opened?.mode !== 'REHEARSAL' && opened?.cluster === cluster && opened.namespace === namespace;
+    if (!isSameTarget || state === 'nothing happened' || !KEY_CHANGING_KINDS.has(opened.kind)) continue;
+    if (state === 'unfinished' && opened.kind === 'restore-snapshot' && !(await hasSentSnapshot(ceremony))) continue;
+    return state === 'unfinished' ? ceremony : undefined;
   }
   return undefined;
 }
@@ -105,11 +105,11 @@ async function classifyCeremony(folder: string, lines: readonly RecordLine[]): P
 function nothingHappened(lines: readonly RecordLine[]): boolean {
   const last = lines.at(-1);
   if (last?.event !== 'error' || isLockRecordedAsHeld({ events: lines })) return false;
-  const began = lines.some(({ event }) => event === 'step.started');
+  const hasStartedStep = lines.some(({ event }) => event === 'step.started');
   // A started step is only harmless if it stopped at a prompt or for lack of a terminal, neither of which involves a
   // server.
-  if (began && last.code !== 'terminal-needed' && last.asking !== true) return false;
-  const isOfPreflight = (index: number): boolean =>
+  if (hasStartedStep && last.code !== 'terminal-needed' && last.asking !== true) return false;
+  const isInPreflight = (index: number): boolean =>
     !lines.slice(0, index).some(({ event }) => event === 'step.started');
   return lines.every((line, index) => {
     switch (line.event) {
@@ -123,9 +123,9 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
         return line.id === 'lock' || line.id === 'open';
       // Only checks and notes from the preflight are harmless: later ones describe actions.
       case 'check':
-        return line.accepted === undefined && isOfPreflight(index);
+        return line.accepted === undefined && isInPreflight(index);
       case 'note':
-        return isOfPreflight(index);
+        return isInPreflight(index);
       case 'error':
         return line === last;
       default:

@@ -117,13 +117,13 @@ export type BaseCeremonyScript = v.InferOutput<
  * collide, and script validation rejects them.
  */
 export function slugifyPersonName(name: string): string {
-  const bare = (letters: string): string => letters.normalize('NFKD').replace(/\p{M}/gu, '');
+  const stripAccents = (letters: string): string => letters.normalize('NFKD').replace(/\p{M}/gu, '');
   // Drop accents that do not compose with their letter, like all other accents. Keep a writing system's vowel signs.
   const letters = hasCombiningMarks(name)
     ? normalisePersonName(name)
-        .replace(/\P{M}+/gu, bare)
+        .replace(/\P{M}+/gu, stripAccents)
         .replace(/\p{Script=Inherited}/gu, '')
-    : bare(name);
+    : stripAccents(name);
   return letters
     .toLowerCase()
     .replace(/[^\p{L}\p{N}\p{M}]+/gu, '-')
@@ -135,7 +135,7 @@ export function slugifyPersonName(name: string): string {
  * keys.
  */
 export function validateParticipants(script: BaseCeremonyScript, custodians: readonly Custodian[] = []): string[] {
-  const faults: string[] = [];
+  const problems: string[] = [];
   const seen = new Map<string, string>();
   const roles: [string, readonly { readonly name: string }[]][] = [
     ['custodian', custodians],
@@ -145,16 +145,16 @@ export function validateParticipants(script: BaseCeremonyScript, custodians: rea
   for (const [role, people] of roles) {
     for (const { name } of people) {
       const key = slugifyPersonName(name);
-      const other = seen.get(key);
-      if (other !== undefined) faults.push(`${name} is listed twice: as ${other} and as ${role}`);
+      const otherRole = seen.get(key);
+      if (otherRole !== undefined) problems.push(`${name} is listed twice: as ${otherRole} and as ${role}`);
       seen.set(key, role);
     }
   }
   const keys = custodians.flatMap(({ pgp }) => pgp?.fingerprint ?? []);
   for (const [index, key] of keys.entries()) {
-    if (keys.indexOf(key) !== index) faults.push(`two custodians have the same OpenPGP key ${key}`);
+    if (keys.indexOf(key) !== index) problems.push(`two custodians have the same OpenPGP key ${key}`);
   }
-  return faults;
+  return problems;
 }
 
 /** Returns the errors in a script that verifies or restores a snapshot. */
@@ -174,10 +174,11 @@ export function validateShareCounts(script: {
   readonly custodians: readonly unknown[];
 }): string[] {
   const { shares, threshold, custodians } = script;
-  const faults: string[] = [];
-  if (custodians.length !== shares) faults.push(`shares is ${shares}, but ${custodians.length} custodians are listed`);
-  if (threshold > shares) faults.push('the threshold is larger than the number of shares');
+  const problems: string[] = [];
+  if (custodians.length !== shares)
+    problems.push(`shares is ${shares}, but ${custodians.length} custodians are listed`);
+  if (threshold > shares) problems.push('the threshold is larger than the number of shares');
   if (threshold === 1 && shares > 1)
-    faults.push('a threshold of 1 requires shares: 1; the server rejects any other number');
-  return faults;
+    problems.push('a threshold of 1 requires shares: 1; the server rejects any other number');
+  return problems;
 }

@@ -83,29 +83,29 @@ interface StartOptions {
  */
 export async function startCeremony(
   loaded: LoadedCeremonyScript,
-  setting: CeremonyEnvironment,
+  environment: CeremonyEnvironment,
   options: StartOptions,
 ): Promise<CeremonyOutcome> {
   const { script, kind } = loaded;
-  const now = setting.tools.now();
+  const now = environment.tools.now();
   const id = `${now.toISOString().slice(0, 10)}-${kind.name}-${options.rehearsal ? 'rehearsal-' : ''}${randomBytes(4).toString('hex')}`;
   const folder = join(options.records, id);
-  assertNoSecretsInRecordedSettings(script, setting, folder);
+  assertNoSecretsInRecordedSettings(script, environment, folder);
   await ensurePrivateFolder(options.records);
   await mkdir(folder, { mode: 0o700 });
-  return withRecordFolderLock(folder, () => createRecordAndRun(loaded, setting, options, { id, folder }));
+  return withRecordFolderLock(folder, () => createRecordAndRun(loaded, environment, options, { id, folder }));
 }
 
 async function createRecordAndRun(
   loaded: LoadedCeremonyScript,
-  setting: CeremonyEnvironment,
+  environment: CeremonyEnvironment,
   options: StartOptions,
   { id, folder }: { readonly id: string; readonly folder: string },
 ): Promise<CeremonyOutcome> {
   const { script, text, kind } = loaded;
   await writeNewFile(join(folder, CEREMONY_SCRIPT_FILE), text);
   const recorder = await createRecord(join(folder, RECORD_FILE), {
-    now: () => setting.tools.now(),
+    now: () => environment.tools.now(),
     ...(options.rehearsal ? { mode: 'REHEARSAL' as const } : {}),
   });
   await syncFolder(options.records);
@@ -120,12 +120,12 @@ async function createRecordAndRun(
       namespace: script.namespace,
       script: sha256(text),
       scriptFile: options.scriptFile,
-      quorate: setting.quorate,
+      quorate: environment.quorate,
       place: script.place,
       ...readShareCounts(script),
     });
-    for (const event of listParticipantEvents(script, setting)) await recorder.append(event);
-    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, setting, recorder, folder));
+    for (const event of listParticipantEvents(script, environment)) await recorder.append(event);
+    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, environment, recorder, folder));
   } finally {
     await recorder.close();
   }
@@ -139,19 +139,19 @@ async function createRecordAndRun(
  */
 export function resumeCeremony(
   loaded: LoadedCeremonyScript,
-  setting: CeremonyEnvironment,
+  environment: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  return withRecordFolderLock(folder, () => reopenRecordAndRun(loaded, setting, folder));
+  return withRecordFolderLock(folder, () => reopenRecordAndRun(loaded, environment, folder));
 }
 
 async function reopenRecordAndRun(
   loaded: LoadedCeremonyScript,
-  setting: CeremonyEnvironment,
+  environment: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  assertNoSecretsInRecordedSettings(loaded.script, setting, folder);
-  const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
+  assertNoSecretsInRecordedSettings(loaded.script, environment, folder);
+  const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => environment.tools.now() });
   try {
     if (getCeremonyOpenedEvent(recorder.lines).script !== sha256(loaded.text)) {
       throw new QuorateError(
@@ -167,10 +167,10 @@ async function reopenRecordAndRun(
       if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
       return buildOutcome(folder, recorder);
     }
-    await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: setting.quorate });
-    const expected = listParticipantEvents(loaded.script, setting);
+    await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: environment.quorate });
+    const expected = listParticipantEvents(loaded.script, environment);
     for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
-    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, setting, recorder, folder));
+    return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, environment, recorder, folder));
   } finally {
     await recorder.close();
   }
@@ -178,29 +178,30 @@ async function reopenRecordAndRun(
 
 async function runPreflightAndSteps(
   loaded: LoadedCeremonyScript,
-  setting: CeremonyEnvironment,
+  environment: CeremonyEnvironment,
   recorder: CeremonyRecorder,
   folder: string,
 ): Promise<CeremonyOutcome> {
   const { kind } = loaded;
-  const script = addRosterSshKeys(loaded.script, setting.roster);
+  const script = addRosterSshKeys(loaded.script, environment.roster);
   // Steps started in earlier sessions.
-  const begun = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
+  const startedSteps = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
   // Once a step has started, the minimum remaining validity of keys counts from the day the ceremony was opened.
-  const opened = begun.size === 0 ? undefined : recorder.lines[0];
-  const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
-  const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
+  const opened = startedSteps.size === 0 ? undefined : recorder.lines[0];
+  const elapsedDays =
+    opened === undefined ? 0 : Math.ceil((environment.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
+  const validityDays = Math.max(0, environment.policy['shortest-key-validity-days'] - elapsedDays);
   const { keys, findings } = await checkCeremonyScriptPublicKeys(
     loaded.script,
-    setting.scriptFolder,
-    setting.tools,
-    days,
+    environment.scriptFolder,
+    environment.tools,
+    validityDays,
   );
   const steps = kind.steps(script, keys);
-  let current: string | undefined;
-  const accepted = new Map([...readOverriddenChecks(recorder.lines), ...setting.accepted]);
+  let currentStep: string | undefined;
+  const accepted = new Map([...readOverriddenChecks(recorder.lines), ...environment.accepted]);
   const run: CeremonyContext & CeremonyEnvironment = {
-    ...setting,
+    ...environment,
     accepted,
     folder,
     get events() {
@@ -208,36 +209,37 @@ async function runPreflightAndSteps(
     },
     record: async (event) => {
       await recorder.append(
-        current === undefined || 'step' in event ? event : ({ step: current, ...event } as RecordEvent),
+        currentStep === undefined || 'step' in event ? event : ({ step: currentStep, ...event } as RecordEvent),
       );
       await recordEventAuditHmacs(run, event);
     },
   };
   let remoteFindings: readonly PreflightFinding[] | undefined;
-  const look = async (): Promise<readonly PreflightFinding[]> => {
-    const own = [
+  const runPreflight = async (): Promise<readonly PreflightFinding[]> => {
+    const localFindings = [
       ...findings,
-      ...warnOfPodsWithoutTls(setting.cluster.peers),
-      ...(await kind.preflight(script, setting, keys)),
+      ...warnOfPodsWithoutTls(environment.cluster.peers),
+      ...(await kind.preflight(script, environment, keys)),
     ];
     // Runs only once, before the offers to take over the lock or to cancel an operation.
-    remoteFindings ??= await preflightRemote(run, { kind, script }, own);
-    return [...own, ...remoteFindings];
+    remoteFindings ??= await preflightRemote(run, { kind, script }, localFindings);
+    return [...localFindings, ...remoteFindings];
   };
   // Skip the preflight once a step has started: the cluster's state has changed, and the ceremony must be able to
   // finish.
-  const seen = begun.size === 0 ? await runPreflightAndResolveConflicts(run, accepted, look) : findings;
-  const failed = await recordFindings(recorder, seen, accepted);
-  if (begun.size === 0 && failed.length > 0) throw preflightFailedError(failed);
-  for (const { message, severity } of seen) if (severity === 'note') run.people.say(message);
+  const preflightFindings =
+    startedSteps.size === 0 ? await runPreflightAndResolveConflicts(run, accepted, runPreflight) : findings;
+  const failed = await recordFindings(recorder, preflightFindings, accepted);
+  if (startedSteps.size === 0 && failed.length > 0) throw preflightFailedError(failed);
+  for (const { message, severity } of preflightFindings) if (severity === 'note') run.people.say(message);
   for (const line of formatFailedFindings(failed)) run.people.say(line);
   for (const [index, step] of steps.entries()) {
     const number = (index + 1).toString();
-    const acts = script.people.filter(({ before }) => before === step.id);
+    const manualSteps = script.people.filter(({ before }) => before === step.id);
     const guarded = step.guard?.bind(step, run) ?? ((work: () => Promise<void>) => work());
-    if (begun.has(step.id) && (await step.done(run))) {
+    if (startedSteps.has(step.id) && (await step.done(run))) {
       // Complete the manual steps that an earlier session left unfinished.
-      await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(acts, recorder.lines)));
+      await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(manualSteps, recorder.lines)));
       await recorder.append({
         event: 'step.skipped',
         step: number,
@@ -247,18 +249,21 @@ async function runPreflightAndSteps(
       });
       continue;
     }
-    setting.onStep?.(index + 1, step, steps.length);
+    environment.onStep?.(index + 1, step, steps.length);
     await recorder.append({ event: 'step.started', step: number, id: step.id, title: step.title, who: step.who });
-    current = number;
+    currentStep = number;
     await guarded(async () => {
-      setting.signal.throwIfAborted();
-      await runScriptedManualSteps(run, script, acts);
+      environment.signal.throwIfAborted();
+      await runScriptedManualSteps(run, script, manualSteps);
       await step.run(run);
     });
-    current = undefined;
+    currentStep = undefined;
     await recorder.append({ event: 'step.done', step: number, id: step.id });
   }
-  const rosters = [...(setting.roster === undefined ? [] : [setting.roster]), ...(setting.otherRosters ?? [])];
+  const rosters = [
+    ...(environment.roster === undefined ? [] : [environment.roster]),
+    ...(environment.otherRosters ?? []),
+  ];
   for (const event of findCustodiansMissingFromScript(recorder.lines, rosters)) await recorder.append(event);
   await recorder.append({
     event: 'ceremony.closed',
@@ -284,11 +289,11 @@ async function preflightRemote(
     convertCustodianTokenFailuresToWarnings,
   } = await import('../remote/preflight.ts');
   const { accepted, confirm, people } = run;
-  const found = await checkRemoteCustodianPrerequisites(run, { kind, script, findings });
-  if (accepted.has(TICKETS_CHECK_CODE)) return found;
-  const warned = convertCustodianTokenFailuresToWarnings(found);
-  if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
-  return confirmProceedWithoutCustodianTokens(found, people, confirm);
+  const remoteFindings = await checkRemoteCustodianPrerequisites(run, { kind, script, findings });
+  if (accepted.has(TICKETS_CHECK_CODE)) return remoteFindings;
+  const asWarnings = convertCustodianTokenFailuresToWarnings(remoteFindings);
+  if (confirm === undefined || hasBlockingFinding([...findings, ...asWarnings], accepted)) return asWarnings;
+  return confirmProceedWithoutCustodianTokens(remoteFindings, people, confirm);
 }
 
 /** Events whose effect on a server persists even if the operation is cancelled later. */
@@ -299,22 +304,22 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
   try {
     return await work();
   } catch (error) {
-    const known = isQuorateError(error) ? error : undefined;
-    const code = known?.code ?? (isAbort(error) ? 'cancelled' : 'bug');
+    const quorateError = isQuorateError(error) ? error : undefined;
+    const code = quorateError?.code ?? (isAbort(error) ? 'cancelled' : 'bug');
     await recorder
       .append({
         event: 'error',
         code,
-        message: known?.message.slice(0, 400) ?? code,
+        message: quorateError?.message.slice(0, 400) ?? code,
         ...(error instanceof PromptCancelledError ? { asking: true } : {}),
       })
       // The record's schema may mistake the message for a secret. The code alone is always safe.
       .catch(() => recorder.append({ event: 'error', code, message: code }))
       .catch(() => undefined);
-    if (known === undefined && code === 'cancelled') throw new QuorateError('cancelled', 'interrupted');
+    if (quorateError === undefined && code === 'cancelled') throw new QuorateError('cancelled', 'interrupted');
     // The usage exit status promises that nothing was sent.
-    if (known?.exit === EXIT.usage && recorder.lines.some(({ event }) => PERSISTENT_EVENTS.has(event))) {
-      throw known.endingWith(EXIT.refused);
+    if (quorateError?.exit === EXIT.usage && recorder.lines.some(({ event }) => PERSISTENT_EVENTS.has(event))) {
+      throw quorateError.endingWith(EXIT.refused);
     }
     throw error;
   }

@@ -9,14 +9,14 @@ import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operation
  * no submitted share stays in a server's memory. Cancels nothing if a rotation's outcome is unknown.
  */
 export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promise<void> {
-  const unsettled = getCurrentRotationAttempt(run.events)?.isUnsettled === true;
+  const isOutcomeUnknown = getCurrentRotationAttempt(run.events)?.isUnsettled === true;
   await recordInputTimeout(
     run,
-    unsettled
+    isOutcomeUnknown
       ? "nothing is cancelled, because the outcome of the rotation's final request is unknown"
       : "this ceremony's operations in progress are cancelled on every peer",
   );
-  if (unsettled) return;
+  if (isOutcomeUnknown) return;
   try {
     await cancelStaleKeyOperations(run, { tolerate: true, ownOnly: true });
   } catch (error) {
@@ -28,13 +28,14 @@ export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promis
 
 /** Reports and records an input timeout, naming the custodians who had submitted a share. */
 export async function recordInputTimeout(run: CeremonyContext, decision: string): Promise<void> {
-  const givers = new Set(filterRecordLines(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
-  const given = givers.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...givers].join(', ')}`;
-  run.people.say(`Timed out waiting for an answer; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
+  const submitters = new Set(filterRecordLines(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
+  const summary =
+    submitters.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...submitters].join(', ')}`;
+  run.people.say(`Timed out waiting for an answer; ${summary}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
   await run.record({
     event: 'exception',
     expected: 'input from a participant before the timeout',
-    happened: `timed out; ${given}`.slice(0, 390),
+    happened: `timed out; ${summary}`.slice(0, 390),
     decision,
     by: 'quorate',
   });

@@ -28,15 +28,15 @@ export async function loadCeremonyScript(text: string, file: string): Promise<Lo
   const kind = await loadCeremonyKind(ceremony);
   const script = parseYamlDocument(text, kind.schema, { file });
   const steps = new Set(kind.steps(script, new Map()).map((step) => step.id));
-  const faults = [
+  const problems = [
     ...kind.faults(script),
     ...script.people
       .filter(({ before }) => !steps.has(before))
       .map(({ before }) => `people: unknown step ${before}; the steps are ${[...steps].join(', ')}`),
   ];
-  if (faults.length > 0) {
+  if (problems.length > 0) {
     throw new QuorateError('document-invalid', `${file} is not a valid ceremony script`, {
-      faults: faults.map((message) => ({ message })),
+      faults: problems.map((message) => ({ message })),
       hint: 'Correct the ceremony script; nothing was changed.',
     });
   }
@@ -52,12 +52,12 @@ export async function checkCeremonyScriptPublicKeys(
   tools: CeremonyDependencies,
   minimumValidityDays: number,
 ): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
-  const named: PgpKeyReference[] = listCeremonyScriptCustodians(script).flatMap(({ name, pgp }) =>
+  const references: PgpKeyReference[] = listCeremonyScriptCustodians(script).flatMap(({ name, pgp }) =>
     pgp === undefined ? [] : [{ holder: name, pgp }],
   );
   const root = (script as { 'root-token'?: { pgp: PgpKeyReference['pgp'] } })['root-token'];
-  if (root !== undefined) named.push({ holder: 'root token', pgp: root.pgp });
-  const { keys, findings } = await loadPgpKeys(named, folder, tools, minimumValidityDays);
+  if (root !== undefined) references.push({ holder: 'root token', pgp: root.pgp });
+  const { keys, findings } = await loadPgpKeys(references, folder, tools, minimumValidityDays);
   return { keys, findings: [...findings, ...checkNoPlaceholderSshKeys(script)] };
 }
 
@@ -95,11 +95,11 @@ export function listCeremonyScriptCustodians(script: object): readonly Custodian
 export function addRosterSshKeys<S extends object>(script: S, roster: Roster | undefined): S {
   const custodians = listCeremonyScriptCustodians(script);
   if (custodians.length === 0 || roster === undefined) return script;
-  const known = new Map(roster.shares.map(({ holder, ssh }) => [holder, ssh]));
+  const sshKeysByHolder = new Map(roster.shares.map(({ holder, ssh }) => [holder, ssh]));
   return {
     ...script,
     custodians: custodians.map((one): Custodian => {
-      const fingerprint = known.get(one.name);
+      const fingerprint = sshKeysByHolder.get(one.name);
       return one.ssh !== undefined || fingerprint === undefined ? one : { ...one, ssh: { fingerprint } };
     }),
   };

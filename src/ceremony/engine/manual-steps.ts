@@ -10,10 +10,10 @@ type ScriptedManualStep = BaseCeremonyScript['people'][number];
 
 /** Returns the manual steps that are not in the record yet, because a session was interrupted. */
 export function findUnrecordedManualSteps(
-  acts: readonly ScriptedManualStep[],
+  manualSteps: readonly ScriptedManualStep[],
   lines: readonly RecordLine[],
 ): readonly ScriptedManualStep[] {
-  return acts.filter(({ say }) => !lines.some((line) => line.event === 'people' && line.say === say));
+  return manualSteps.filter(({ say }) => !lines.some((line) => line.event === 'people' && line.say === say));
 }
 
 /** Prompts the participants for a manual step, and records it with their answers. */
@@ -22,9 +22,9 @@ export async function performManualStep(
   say: string,
   { fields = [], task, purpose }: Partial<Omit<ManualStep, 'say'>> & Pick<RecordEventByName<'people'>, 'purpose'> = {},
 ): Promise<Readonly<Record<string, string>>> {
-  const written = await run.people.act({ say, fields, task });
-  await run.record({ event: 'people', say, fields: { ...written }, ...omitUndefined({ purpose }) });
-  return written;
+  const answers = await run.people.act({ say, fields, task });
+  await run.record({ event: 'people', say, fields: { ...answers }, ...omitUndefined({ purpose }) });
+  return answers;
 }
 
 /** Prints a note and adds it to the record. */
@@ -40,9 +40,9 @@ export async function recordAndShowNote(run: CeremonyContext, text: string): Pro
 export async function runScriptedManualSteps(
   run: CeremonyContext,
   script: BaseCeremonyScript,
-  acts: readonly ScriptedManualStep[],
+  manualSteps: readonly ScriptedManualStep[],
 ): Promise<void> {
-  for (const { say, record } of acts) {
+  for (const { say, record } of manualSteps) {
     const fields = await performManualStep(run, say, { fields: record });
     for (const field of record.filter(isPromptForObjections)) {
       const objection = (fields[field] ?? '').trim();
@@ -74,7 +74,7 @@ async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript
       say: 'Read the objection aloud, and state why the ceremony continues.',
       fields: [REASON_FIELD, DECIDER_FIELD],
     });
-    const [reason = '', who = ''] = [fields[REASON_FIELD]?.trim(), fields[DECIDER_FIELD]?.trim()];
+    const [reason = '', decider = ''] = [fields[REASON_FIELD]?.trim(), fields[DECIDER_FIELD]?.trim()];
     if (reason !== '') {
       const decision = `overruled: ${reason}`.slice(0, MAX_DECISION_CHARS);
       await run.record({
@@ -82,7 +82,7 @@ async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript
         expected: EXPECTED_ANSWER,
         happened: objection,
         decision,
-        by: who || administrator,
+        by: decider || administrator,
       });
       return;
     }

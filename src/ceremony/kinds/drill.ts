@@ -40,9 +40,9 @@ export const drillCeremony: CeremonyKind<DrillScript> = {
 const DRILL_CHECK = 'drill';
 
 function readVerifiedCustodians(run: CeremonyContext): readonly string[] | undefined {
-  const found = findRecordedChecks(run.events, DRILL_CHECK).findLast(({ ok }) => ok);
-  if (found === undefined) return undefined;
-  return String(found.facts?.['givers'] ?? '')
+  const check = findRecordedChecks(run.events, DRILL_CHECK).findLast(({ ok }) => ok);
+  if (check === undefined) return undefined;
+  return String(check.facts?.['givers'] ?? '')
     .split(', ')
     .filter((name) => name !== '');
 }
@@ -85,8 +85,8 @@ async function describeKeyState(run: CeremonyContext, purpose: KeyRotationKind):
   return withActiveNodeChangeDetection(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();
     const { shares, threshold } = await leadership.peer.sealStatus({ signal: run.signal });
-    const reply = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });
-    const { term } = getResponseData(reply);
+    const response = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });
+    const { term } = getResponseData(response);
     return (
       `${threshold} of ${shares} shares, ${required} required, ` +
       `${started ? 'a rotation' : 'no rotation'} in progress, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`

@@ -34,8 +34,10 @@ import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/fi
 function validatePgpKeys(script: InitScript): string[] {
   const keyless = script.custodians.filter(({ pgp }) => pgp === undefined).map(({ name }) => name);
   if (script['insecure-plain-shares']) {
-    const keyed = keyless.length < script.custodians.length || script['root-token'] !== undefined;
-    return keyed ? ['insecure-plain-shares cannot be combined with OpenPGP keys; remove the setting or the keys'] : [];
+    const hasKeys = keyless.length < script.custodians.length || script['root-token'] !== undefined;
+    return hasKeys
+      ? ['insecure-plain-shares cannot be combined with OpenPGP keys; remove the setting or the keys']
+      : [];
   }
   return [
     ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
@@ -63,15 +65,15 @@ function checkBreakGlassAccess(script: InitScript): PreflightFinding[] {
  */
 function checkUnreachablePeers(
   script: InitScript,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
   { roster }: PreflightContext,
 ): PreflightFinding[] {
-  const silent = surveys.filter(({ state }) => state === 'unreachable').map(({ peer }) => peer.name);
-  if (roster === undefined || script.namespace !== undefined || silent.length === 0) return [];
+  const unreachable = statuses.filter(({ state }) => state === 'unreachable').map(({ peer }) => peer.name);
+  if (roster === undefined || script.namespace !== undefined || unreachable.length === 0) return [];
   return [
     failedCheck(
       'uninitialised',
-      `the roster shows that this cluster was already initialised, and ${silent.join(', ')} may still have its data`,
+      `the roster shows that this cluster was already initialised, and ${unreachable.join(', ')} may still have its data`,
       'Start and unseal the unreachable peers, so that the empty servers can join them. For a new cluster, remove the old roster from quorate.yaml.',
     ),
   ];
@@ -81,8 +83,8 @@ function checkUnreachablePeers(
  * Checks that the script enables an audit device on HashiCorp Vault. OpenBao reads its audit devices from its
  * configuration, which cannot be inspected before init.
  */
-function checkAuditDevice(script: InitScript, surveys: readonly PeerStatus[]): PreflightFinding[] {
-  if (script.audit === 'none' || !surveys.some(({ seal }) => seal?.flavour === 'vault')) return [];
+function checkAuditDevice(script: InitScript, statuses: readonly PeerStatus[]): PreflightFinding[] {
+  if (script.audit === 'none' || !statuses.some(({ seal }) => seal?.flavour === 'vault')) return [];
   if (script['first-writes'].some(({ path }) => path.startsWith('sys/audit/'))) return [];
   return [
     failedCheck(
@@ -106,8 +108,8 @@ async function checkNestedSeals(
   for (const depth of parents.keys()) {
     const parent = parents.slice(0, depth + 1).join('/');
     const { cluster } = (await enter?.(parent)) ?? {};
-    const surveys = await fetchPeerStatuses(cluster?.peers ?? [], { signal });
-    if (!surveys.some(({ seal }) => seal?.initialised === true)) continue;
+    const statuses = await fetchPeerStatuses(cluster?.peers ?? [], { signal });
+    if (!statuses.some(({ seal }) => seal?.initialised === true)) continue;
     return [
       failedCheck(
         'nested-seals',
@@ -137,13 +139,13 @@ export const initCeremony: CeremonyKind<InitScript> = {
 
   async preflight(script, run) {
     const { cluster, policy, signal, enter } = run;
-    const surveys = await fetchPeerStatuses(cluster.peers, { signal });
-    const used = surveys.filter(({ state }) => state !== 'uninitialised' && state !== 'unreachable');
-    const unasked = checkUnreachablePeers(script, surveys, run);
-    const seals = new Set(surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type])));
+    const statuses = await fetchPeerStatuses(cluster.peers, { signal });
+    const initialised = statuses.filter(({ state }) => state !== 'uninitialised' && state !== 'unreachable');
+    const unreachableFindings = checkUnreachablePeers(script, statuses, run);
+    const sealTypes = new Set(statuses.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type])));
     return [
-      ...checkPeersReachable(surveys),
-      ...used.map(({ peer, state }) =>
+      ...checkPeersReachable(statuses),
+      ...initialised.map(({ peer, state }) =>
         failedCheck(
           'uninitialised',
           peer.namespace === ''
@@ -154,8 +156,8 @@ export const initCeremony: CeremonyKind<InitScript> = {
             : 'Init creates a new namespace, which must not exist yet. Give its full path from the root namespace.',
         ),
       ),
-      ...unasked,
-      ...(used.length + unasked.length === 0
+      ...unreachableFindings,
+      ...(initialised.length + unreachableFindings.length === 0
         ? [
             passedCheck(
               'uninitialised',
@@ -165,20 +167,20 @@ export const initCeremony: CeremonyKind<InitScript> = {
             ),
           ]
         : []),
-      ...checkSameVersion(surveys),
-      ...(seals.size > 1
+      ...checkSameVersion(statuses),
+      ...(sealTypes.size > 1
         ? [
             failedCheck(
               'seal',
-              `the peers have different seal types: ${[...seals].sort().join(', ')}`,
+              `the peers have different seal types: ${[...sealTypes].sort().join(', ')}`,
               'Configure the same seal stanza on all peers.',
             ),
           ]
         : []),
-      ...checkClockSkew(surveys, policy),
+      ...checkClockSkew(statuses, policy),
       ...checkThresholdPolicy(script.shares, script.threshold, policy),
       ...checkBreakGlassAccess(script),
-      ...checkAuditDevice(script, surveys),
+      ...checkAuditDevice(script, statuses),
       ...warnIfCustodianTokenRoleMissing(script, run),
       ...(await checkNestedSeals(script, signal, enter)),
       ...(script.namespace === undefined ? [] : await checkCeremonyLockBeforeNamespaceInit(run)),
@@ -188,24 +190,26 @@ export const initCeremony: CeremonyKind<InitScript> = {
   remoteNeeds: () => ({ usesRoster: false }),
 
   steps(script: InitScript, keys: PgpKeysByOwner): readonly CeremonyStep[] {
-    const made = [
+    const commonSteps = [
       initialiseClusterStep(script, keys),
       verifyIssuedSharesStep(script),
       unsealNewClusterStep(script),
       writeInitialRosterStep(script),
     ];
     if (script.namespace !== undefined) {
-      const locked = [...made, configureNewNamespaceStep(script)].map((step) => withLockReleaseOnError(step));
-      return [acquireLockStep, ...locked, releaseLockStep];
+      const lockedSteps = [...commonSteps, configureNewNamespaceStep(script)].map((step) =>
+        withLockReleaseOnError(step),
+      );
+      return [acquireLockStep, ...lockedSteps, releaseLockStep];
     }
-    const root = new RootTokenSession(script);
-    const known = new UserpassPasswordCache();
+    const rootToken = new RootTokenSession(script);
+    const passwordCache = new UserpassPasswordCache();
     return [
-      ...made,
-      configureNewClusterStep(script, root, known),
-      verifyAuditDeviceStep(script, root),
-      verifyBreakGlassStep(script, root, known),
-      revokeRootTokenStep(script, root, known),
+      ...commonSteps,
+      configureNewClusterStep(script, rootToken, passwordCache),
+      verifyAuditDeviceStep(script, rootToken),
+      verifyBreakGlassStep(script, rootToken, passwordCache),
+      revokeRootTokenStep(script, rootToken, passwordCache),
     ];
   },
 };

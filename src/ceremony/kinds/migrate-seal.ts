@@ -48,29 +48,29 @@ export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
 
   faults(script) {
     const { from, to } = script;
-    const faults = [...validateParticipants(script)];
+    const problems = [...validateParticipants(script)];
     if (from === SHAMIR_SEAL_TYPE && to === SHAMIR_SEAL_TYPE)
-      faults.push('from and to are both shamir: to issue new shares, use rotate-root-key');
+      problems.push('from and to are both shamir: to issue new shares, use rotate-root-key');
     if (to === SHAMIR_SEAL_TYPE && script.stanza !== undefined)
-      faults.push('stanza: a Shamir seal has no stanza; remove this setting');
+      problems.push('stanza: a Shamir seal has no stanza; remove this setting');
     if (from === SHAMIR_SEAL_TYPE && script['old-stanza'] !== undefined)
-      faults.push('old-stanza: a Shamir seal has no stanza; remove this setting');
-    const inStanza = to === SHAMIR_SEAL_TYPE ? [] : validateStanza('stanza', to, script.stanza);
-    faults.push(
-      ...(inStanza.length > 0 || (to === SHAMIR_SEAL_TYPE && script.stanza !== undefined)
-        ? inStanza
+      problems.push('old-stanza: a Shamir seal has no stanza; remove this setting');
+    const stanzaProblems = to === SHAMIR_SEAL_TYPE ? [] : validateStanza('stanza', to, script.stanza);
+    problems.push(
+      ...(stanzaProblems.length > 0 || (to === SHAMIR_SEAL_TYPE && script.stanza !== undefined)
+        ? stanzaProblems
         : validateSealTestSettings(script)),
     );
-    if (from !== SHAMIR_SEAL_TYPE) faults.push(...validateStanza('old-stanza', from, script['old-stanza']));
+    if (from !== SHAMIR_SEAL_TYPE) problems.push(...validateStanza('old-stanza', from, script['old-stanza']));
     if (script.namespace !== undefined)
-      faults.push('namespace: not supported, because a seal migration applies to the whole cluster');
-    return faults;
+      problems.push('namespace: not supported, because a seal migration applies to the whole cluster');
+    return problems;
   },
 
   async preflight(script, run) {
     if (run.remote !== undefined) return [remoteUnsupportedFinding()];
-    const surveys = await fetchClusterStatus(run);
-    const tooOld = surveys.find(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '1.15'));
+    const statuses = await fetchClusterStatus(run);
+    const tooOld = statuses.find(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '1.15'));
     if (tooOld?.seal !== undefined) return [oldVaultFinding(tooOld.seal.version)];
     const warning = formatUntestedSealWarning(script);
     return [
@@ -83,7 +83,7 @@ export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
           [endpointPath('stepDownLeader'), 'update', 'sudo'],
         ],
       })),
-      ...surveys.flatMap(({ peer, seal }): PreflightFinding[] =>
+      ...statuses.flatMap(({ peer, seal }): PreflightFinding[] =>
         seal === undefined || seal.type === script.from
           ? []
           : [

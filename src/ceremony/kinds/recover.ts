@@ -9,7 +9,7 @@ import {
   readFailedRotation,
   createFailedRotationRestorePlan,
 } from './recover/restore-after-failed-rotation.ts';
-import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
+import { createEmptyPeerRestoreSteps } from './restore/snapshot-restore-steps.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /**
@@ -24,23 +24,23 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
 
   async preflight(script, run) {
     const { cluster, signal } = run;
-    const surveys = await fetchPeerStatuses(cluster.peers, { signal });
-    const open = surveys.filter(isPeerUnsealed);
-    const known = script.peer === undefined || cluster.peers.some(({ name }) => name === script.peer);
-    const hopeless = open.length > 0 && (await readFailedRotation({ ...run, cluster }, script)).hopeless;
-    const findings: PreflightFinding[] = open.map(({ peer }) => ({
+    const statuses = await fetchPeerStatuses(cluster.peers, { signal });
+    const unsealed = statuses.filter(isPeerUnsealed);
+    const isKnownPeer = script.peer === undefined || cluster.peers.some(({ name }) => name === script.peer);
+    const hasNoValidShares = unsealed.length > 0 && (await readFailedRotation({ ...run, cluster }, script)).hopeless;
+    const findings: PreflightFinding[] = unsealed.map(({ peer }) => ({
       code: 'all-sealed',
-      severity: hopeless ? 'ok' : 'error',
-      message: `${peer.name} is unsealed${hopeless ? '; the rotation found that neither the new nor the old shares are valid' : ''}`,
+      severity: hasNoValidShares ? 'ok' : 'error',
+      message: `${peer.name} is unsealed${hasNoValidShares ? '; the rotation found that neither the new nor the old shares are valid' : ''}`,
       fix: 'Do not restart or seal any peer. Resume the rotation instead: it can repair the cluster without data loss as long as one peer is unsealed.',
     }));
-    if (open.length === 0) {
-      const states = surveys.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
+    if (unsealed.length === 0) {
+      const states = statuses.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
       findings.push(passedCheck('all-sealed', `no peer is unsealed; ${states}`));
     }
-    if (!known) {
-      const mend = `Peers: ${cluster.peers.map(({ name }) => name).join(', ')}.`;
-      findings.push(failedCheck('peer', 'the requested peer is not in this cluster', mend));
+    if (!isKnownPeer) {
+      const fix = `Peers: ${cluster.peers.map(({ name }) => name).join(', ')}.`;
+      findings.push(failedCheck('peer', 'the requested peer is not in this cluster', fix));
     }
     return findings;
   },
@@ -49,7 +49,7 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
     const plan = createFailedRotationRestorePlan(script);
     return [
       checkSnapshotAndRosterStep(script),
-      ...restoreToEmptyPeerSteps(plan),
+      ...createEmptyPeerRestoreSteps(plan),
       cleanUpFailedRotationStep(script, plan),
     ];
   },

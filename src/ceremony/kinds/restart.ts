@@ -31,7 +31,7 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
   steps(script): readonly CeremonyStep[] {
     const rolling = new RollingRestart(script);
     const { 'to-version': target, 'restart-command': command } = script;
-    const how = `${target === undefined ? 'restarted' : `upgraded to ${target}`} by ${command === undefined ? 'an operator' : "the script's command"}`;
+    const restartMethod = `${target === undefined ? 'restarted' : `upgraded to ${target}`} by ${command === undefined ? 'an operator' : "the script's command"}`;
     const restarts: readonly CeremonyStep[] = [
       {
         id: 'prove',
@@ -44,14 +44,14 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
       ...(target === undefined && script.snapshot === undefined ? [] : [snapshotStep(script)]),
       {
         id: 'standbys',
-        title: `each standby in turn is ${how}, is unsealed, and catches up`,
+        title: `each standby in turn is ${restartMethod}, is unsealed, and catches up`,
         who: 'administrator',
         done: async (run) => (await rolling.listPending(run)).every(({ state }) => state === 'active'),
         run: (run) => rolling.restartPending(run, { includeActive: false }),
       },
       {
         id: 'active',
-        title: `the active node steps down, and is ${how} as a standby`,
+        title: `the active node steps down, and is ${restartMethod} as a standby`,
         who: 'administrator',
         done: async (run) => (await rolling.listPending(run)).length === 0,
         run: (run) => rolling.restartPending(run, { includeActive: true }),

@@ -54,10 +54,10 @@ async function inspectBackup(script: RestoreMpcShareScript, run: PreflightContex
   const folder = resolve(run.scriptFolder, script.backup);
   const signed = await readBackupManifest(folder);
   const home = script.home && resolve(run.scriptFolder, script.home);
-  const opened = await run.walletNode({ wallet: script.wallet, node: script.node, home });
-  const state = await checkBackupRestorable(opened.wallet, opened.node, signed);
+  const walletNode = await run.walletNode({ wallet: script.wallet, node: script.node, home });
+  const state = await checkBackupRestorable(walletNode.wallet, walletNode.node, signed);
   return {
-    ...opened,
+    ...walletNode,
     ...state,
     folder,
     signed,
@@ -66,34 +66,34 @@ async function inspectBackup(script: RestoreMpcShareScript, run: PreflightContex
 }
 
 async function preflight(script: RestoreMpcShareScript, run: PreflightContext): Promise<PreflightFinding[]> {
-  const subject = await inspectBackup(script, run);
-  const { header, threshold, custodians, created } = subject.signed.manifest;
-  const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
-  const made = `created on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
+  const target = await inspectBackup(script, run);
+  const { header, threshold, custodians, created } = target.signed.manifest;
+  const signerCount = custodians.filter(({ ssh }) => ssh !== undefined).length;
+  const creationSummary = `created on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
   return [
     passedCheck(
       'manifest',
-      `${header.node} signed this backup of key share epoch ${header.epoch}, ${made}; its ${BACKUP_SHARES_FILE} is intact`,
+      `${header.node} signed this backup of key share epoch ${header.epoch}, ${creationSummary}; its ${BACKUP_SHARES_FILE} is intact`,
     ),
-    subject.cluster === script.cluster
+    target.cluster === script.cluster
       ? passedCheck('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
       : failedCheck(
           'cluster',
           `${script.node} does not store its shares in the cluster ${script.cluster}`,
           "Set cluster in the ceremony script to the cluster that stores the MPC node's key shares.",
         ),
-    ...(run.remote !== undefined && signers < threshold
+    ...(run.remote !== undefined && signerCount < threshold
       ? [
           failedCheck(
             'ssh-keys',
-            `only ${signers} custodians have an SSH key, which is needed to sign a remote submission`,
+            `only ${signerCount} custodians have an SSH key, which is needed to sign a remote submission`,
             'Omit --remote, and have the custodians enter their pieces of the backup passphrase on the MPC node.',
           ),
         ]
       : []),
     ...(script.trial
       ? [preflightNotice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
-      : checkBackupEpoch(script, subject)),
+      : checkBackupEpoch(script, target)),
   ];
 }
 
@@ -103,8 +103,8 @@ function checkBackupEpoch(
 ): PreflightFinding[] {
   const { epoch } = signed.manifest.header;
   if (isPresent && epoch < committed) {
-    const next = `Revert the other MPC nodes to the same key share version (epoch). Then run quorate shares refresh ${script.wallet} on all nodes.`;
-    return [failedCheck('share-lost', `${script.node} has already reverted to its key share of epoch ${epoch}`, next)];
+    const fix = `Revert the other MPC nodes to the same key share version (epoch). Then run quorate shares refresh ${script.wallet} on all nodes.`;
+    return [failedCheck('share-lost', `${script.node} has already reverted to its key share of epoch ${epoch}`, fix)];
   }
   if (isPresent) {
     return [
@@ -150,31 +150,31 @@ function checkBackupEpoch(
 
 /** Collects the pieces, then decrypts and stores the share. This is one step because both exist only in memory. */
 function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
-  const end = script.trial
+  const outcome = script.trial
     ? 'checked'
     : script['go-back']
       ? 'stored as a pending new key share version'
       : 'stored again';
   return {
     id: 'open',
-    title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,
+    title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${outcome}`,
     who: 'custodians',
     done: async (run) =>
       findRecordedChecks(run.events, BACKUP_DECRYPTED_CHECK).length > 0 &&
       (script.trial || (await inspectBackup(script, run)).isPresent),
     async run(run) {
-      const subject = await inspectBackup(script, run);
+      const target = await inspectBackup(script, run);
       const pieces = new Map<string, Secret>();
-      let salted: Uint8Array | undefined;
+      let saltedShare: Uint8Array | undefined;
       try {
-        await collectBackupPassphrasePieces(run, subject, pieces);
-        salted = await decryptBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
-        await recordBackupDecrypted(run, subject, salted);
+        await collectBackupPassphrasePieces(run, target, pieces);
+        saltedShare = await decryptBackup(target.openpgp, target.signed.manifest, target.shares, [...pieces.values()]);
+        await recordBackupDecrypted(run, target, saltedShare);
         if (script.trial) return;
         const store = script['go-back'] ? stageShareFromBackup : restoreShare;
-        await store(subject.wallet, subject.node, subject.signed.manifest, salted);
+        await store(target.wallet, target.node, target.signed.manifest, saltedShare);
       } finally {
-        salted?.fill(0);
+        saltedShare?.fill(0);
         for (const piece of pieces.values()) piece.wipe();
       }
     },
@@ -184,10 +184,10 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
 async function recordBackupDecrypted(
   run: CeremonyContext,
   { signed }: RestoreTarget,
-  salted: Uint8Array,
+  saltedShare: Uint8Array,
 ): Promise<void> {
   const { header } = signed.manifest;
-  const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
+  const commitment = await verifyShareCommitment(header, stripShareSalt(saltedShare));
   const finding = `the backup holds the key share that the MPC node ${header.node} stored for key share epoch ${header.epoch}`;
   const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
   await run.record({ event: 'check', code: BACKUP_DECRYPTED_CHECK, ok: true, finding, facts });

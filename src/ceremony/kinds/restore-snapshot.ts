@@ -30,7 +30,7 @@ import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/res
 import { readCeremonyLockTimestamp } from './restore/lock-timestamp.ts';
 import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from './restore/cleanup.ts';
-import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
+import { createEmptyPeerRestoreSteps } from './restore/snapshot-restore-steps.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 const STATUS_TIMEOUT_MS = 10_000;
@@ -56,19 +56,19 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
       : undefined,
 
   steps(script): readonly CeremonyStep[] {
-    const held = new InMemoryShares();
-    const plan = createPlan(script, held);
+    const shares = new InMemoryShares();
+    const plan = createPlan(script, shares);
     const isInPlace = script['in-place'];
-    const peers = rejoinRaftPeersStep(plan, { isInPlace });
-    const restoring = isInPlace
-      ? [...inPlaceRestoreSteps(script, plan, held), peers, restartStandbysStep(plan, held)]
+    const rejoinStep = rejoinRaftPeersStep(plan, { isInPlace });
+    const restoreSteps = isInPlace
+      ? [...inPlaceRestoreSteps(script, plan, shares), rejoinStep, restartStandbysStep(plan, shares)]
       : [
-          checkStep(script, held),
-          ...restoreToEmptyPeerSteps(plan, (run) => assertOldClusterStopped(run, script)),
-          ...(script.join ? [peers] : []),
+          checkStep(script, shares),
+          ...createEmptyPeerRestoreSteps(plan, (run) => assertOldClusterStopped(run, script)),
+          ...(script.join ? [rejoinStep] : []),
         ];
     return [
-      ...held.during(restoring),
+      ...shares.during(restoreSteps),
       postRestoreCleanupStep(plan, {
         mayReplaceRoster: async (run) => mayReplaceRoster(run, await reloadChosenSnapshot(run, script)),
         title: "revert the roster to the snapshot's shares, and count restored root tokens",
@@ -100,7 +100,7 @@ function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): Snapsh
 }
 
 /** Checks the snapshot and collects its shares first, so that a wrong roster is detected before any server changes. */
-function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): CeremonyStep {
+function checkStep(script: RestoreSnapshotScript, shares: InMemoryShares): CeremonyStep {
   return {
     id: 'check',
     title: "verify the snapshot's checksums; custodians enter its unseal shares, checked against the roster",
@@ -111,7 +111,7 @@ function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): Ceremon
       const { seal, quorum } = choice.snapshot;
       await recordChosenSnapshot(run, choice);
       if (seal !== 'shamir' || run.remote !== undefined) return;
-      await collectSnapshotShares(run, held, getSnapshotShareSet(run, choice.roster), quorum.threshold);
+      await collectSnapshotShares(run, shares, getSnapshotShareSet(run, choice.roster), quorum.threshold);
     },
   };
 }
@@ -130,20 +130,22 @@ function mayReplaceRoster(run: CeremonyContext, { snapshot, roster }: ChosenSnap
 function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly string[] {
   const { roster } = choice;
   if (roster === undefined) return [];
-  const drill = 'Do not destroy any shares until quorate drill has verified a set.';
+  const drillAdvice = 'Do not destroy any shares until quorate drill has verified a set.';
   if (!mayReplaceRoster(run, choice)) {
     return [
-      `The roster is unchanged, because no share in the snapshot's roster (generation ${roster.generation}) was verified against the snapshot. ${drill}`,
+      `The roster is unchanged, because no share in the snapshot's roster (generation ${roster.generation}) was verified against the snapshot. ${drillAdvice}`,
     ];
   }
-  const isProved = areSnapshotSharesVerified(run);
+  const isVerified = areSnapshotSharesVerified(run);
   if (run.roster === undefined || rostersHaveCommonShare(roster, run.roster)) {
-    return isProved || getRecordedSnapshotDetails(run)?.['current keys'] === true
+    return isVerified || getRecordedSnapshotDetails(run)?.['current keys'] === true
       ? []
-      : [`No share was tested against the snapshot. ${drill}`];
+      : [`No share was tested against the snapshot. ${drillAdvice}`];
   }
-  const valid = `The shares of generation ${roster.generation} ${isProved ? 'are' : 'should be'} valid again.`;
-  return [`${valid} If one of those shares was exposed, rotate the shares now.${isProved ? '' : ` ${drill}`}`];
+  const validity = `The shares of generation ${roster.generation} ${isVerified ? 'are' : 'should be'} valid again.`;
+  return [
+    `${validity} If one of those shares was exposed, rotate the shares now.${isVerified ? '' : ` ${drillAdvice}`}`,
+  ];
 }
 
 /**
@@ -159,15 +161,15 @@ async function assertOldClusterStopped(run: CeremonyContext, script: RestoreSnap
 async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): Promise<readonly string[]> {
   const choice = await reloadChosenSnapshot(run, script);
   const { snapshot } = choice;
-  const safety = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
+  const safetySnapshot = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
   return [
     `The cluster is restored to its state of ${formatUtcMinute(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
     'Database users and passwords that changed since then are out of sync: check them with quorate db doctor.',
     ...describeShares(run, choice),
-    ...(safety === undefined
+    ...(safetySnapshot === undefined
       ? []
       : [
-          `To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safety}`,
+          `To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safetySnapshot}`,
         ]),
     ...(script.join
       ? []

@@ -76,21 +76,21 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   faults: (script) => [...validateParticipants(script), ...validateRootTokenPlan(script.plan)],
 
   async preflight(script, run) {
-    const surveys = await fetchClusterStatus(run);
-    const general = [
-      ...checkPeersReachable(surveys),
-      ...checkSameVersion(surveys),
-      ...checkClockSkew(surveys, run.policy),
+    const statuses = await fetchClusterStatus(run);
+    const generalFindings = [
+      ...checkPeersReachable(statuses),
+      ...checkSameVersion(statuses),
+      ...checkClockSkew(statuses, run.policy),
       ...(await checkSingleLeader(run)),
     ];
-    if (general.filter(isErrorFinding).some(({ code }) => code === 'leader')) return general;
+    if (generalFindings.filter(isErrorFinding).some(({ code }) => code === 'leader')) return generalFindings;
     // In a namespace, root generation always needs a token.
     const active = run.cluster.namespace === undefined ? await waitForActivePeer(run, hasUnsealedStandby) : undefined;
-    const unauthenticated = active && (await runUnauthenticatedPreflight(run, active, script.plan));
-    if (unauthenticated !== undefined) return [...general, ...unauthenticated];
+    const unauthenticatedFindings = active && (await runUnauthenticatedPreflight(run, active, script.plan));
+    if (unauthenticatedFindings !== undefined) return [...generalFindings, ...unauthenticatedFindings];
     return [
-      ...general,
-      ...(await runAuthenticatedChecks(run, surveys, async (session) => [
+      ...generalFindings,
+      ...(await runAuthenticatedChecks(run, statuses, async (session) => [
         ...(await checkRootTokensCountable(session)),
         ...(await diffPlanAgainstServer(session, script.plan)),
       ])),
@@ -119,12 +119,12 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   ],
 };
 
-/** Wraps a step that needs a token, so that `instead` runs in an unauthenticated ceremony. */
-function withUnauthenticatedFallback(step: CeremonyStep, instead: CeremonyStep['run']): CeremonyStep {
+/** Wraps a step that needs a token, so that `fallback` runs in an unauthenticated ceremony. */
+function withUnauthenticatedFallback(step: CeremonyStep, fallback: CeremonyStep['run']): CeremonyStep {
   return {
     ...step,
     done: (run) => !isRunningWithoutToken(run) && step.done(run),
-    run: (run) => (isRunningWithoutToken(run) ? instead(run) : step.run(run)),
+    run: (run) => (isRunningWithoutToken(run) ? fallback(run) : step.run(run)),
   };
 }
 
@@ -175,8 +175,8 @@ function planStep(script: RootTokenScript): CeremonyStep {
     who: 'administrator',
     done: (run) => isRootTokenPlanApplied(run, script.plan),
     async run(run) {
-      const asking = isRunningWithoutToken(run) ? withUnauthenticatedSession(run) : run;
-      const mismatch = await withActivePeerSession(asking, (session) =>
+      const context = isRunningWithoutToken(run) ? withUnauthenticatedSession(run) : run;
+      const mismatch = await withActivePeerSession(context, (session) =>
         comparePlanWithServer(run, session, script.plan),
       );
       if (mismatch !== undefined && !isFailedCheckOverridden(run, 'plan')) throw planMismatchError(mismatch);
@@ -200,9 +200,9 @@ const isRootTokenCleanedUp = (run: CeremonyContext): boolean =>
 
 async function usePlan(
   run: CeremonyContext,
-  { 'plan': actions, 'unlisted-share': isUnlisted }: RootTokenScript,
+  { 'plan': actions, 'unlisted-share': allowsUnlistedShare }: RootTokenScript,
 ): Promise<void> {
-  const options: SharePromptOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
+  const options: SharePromptOptions = { roster: run.roster, unlistedShare: allowsUnlistedShare || 'doubted' };
   if (isRunningWithoutToken(run)) {
     if (!isRootTokenCleanedUp(run)) await generateRootAndApplyPlan(run, actions, options);
   } else if (isRootTokenPlanApplied(run, actions)) {
@@ -257,8 +257,8 @@ function compareStep(): CeremonyStep {
       await revokeOrphanedRootTokens(run);
       await withActivePeerSession(run, async (session) => {
         // This ceremony's attempt may remain on a peer that lost leadership and regained it.
-        const left = await readRootGenerationStatus(session);
-        if (left.started) await cancelLeftoverRootGeneration(run, session, left);
+        const status = await readRootGenerationStatus(session);
+        if (status.started) await cancelLeftoverRootGeneration(run, session, status);
         const before = getPreexistingRootTokenAccessors(run);
         await recordRootTokenCount(
           run,

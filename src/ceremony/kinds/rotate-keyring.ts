@@ -39,12 +39,12 @@ export const rotateKeyringCeremony: CeremonyKind<RotateKeyringScript> = {
   faults: (script) => validateParticipants(script),
 
   async preflight(_script, run) {
-    const surveys = await fetchClusterStatus(run);
+    const statuses = await fetchClusterStatus(run);
     return [
-      ...checkPeersReachable(surveys),
-      ...checkSameVersion(surveys),
-      ...checkClockSkew(surveys, run.policy),
-      ...(await runAuthenticatedChecks(run, surveys, describeKeyring)),
+      ...checkPeersReachable(statuses),
+      ...checkSameVersion(statuses),
+      ...checkClockSkew(statuses, run.policy),
+      ...(await runAuthenticatedChecks(run, statuses, describeKeyring)),
     ];
   },
 
@@ -57,12 +57,12 @@ function rotateStep(): CeremonyStep {
     title: 'rotate the encryption key once, which adds a keyring term',
     who: 'administrator',
     async done(run) {
-      const before = readRecordedTerm(run);
-      if (before === undefined) return false;
+      const previousTerm = readRecordedTerm(run);
+      if (previousTerm === undefined) return false;
       return withActiveNodeChangeDetection(run, async ({ session }) => {
         const { term } = await readTerm(session);
-        if (term > before) await recordNewTerm(run, before, term);
-        return term > before;
+        if (term > previousTerm) await recordNewTerm(run, previousTerm, term);
+        return term > previousTerm;
       });
     },
     run: (run) => withActiveNodeChangeDetection(run, (leadership) => rotate(run, leadership)),
@@ -72,37 +72,37 @@ function rotateStep(): CeremonyStep {
 async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Promise<void> {
   const { session } = leadership;
   for (const { message } of await describeKeyring(session)) run.people.say(message);
-  const now = await readTerm(session);
+  const current = await readTerm(session);
   // An earlier session may already have sent the request, so compare with the term that it recorded.
-  const before = readRecordedTerm(run) ?? now.term;
+  const previousTerm = readRecordedTerm(run) ?? current.term;
   if (readRecordedTerm(run) === undefined) {
     await run.record({
       event: 'check',
       code: KEYRING_BEFORE_CHECK,
       ok: true,
-      finding: `the keyring is at term ${now.term}`,
-      facts: { term: now.term, installed: now.installed },
+      finding: `the keyring is at term ${current.term}`,
+      facts: { term: current.term, installed: current.installed },
     });
   }
   const path = writePath('rotateKey', { operation: await session.peer.endpoint('rotate-keyring') });
-  for (const again of [false, true]) {
+  for (const isRetry of [false, true]) {
     await leadership.check(run);
-    const sent = await sendRotation(session, path);
+    const outcome = await sendRotation(session, path);
     const { term } = await pollUntil(
       () => readTerm(session),
-      (found) => found.term > before,
-      { timeoutMs: sent === 'done' ? 0 : NEW_TERM_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal },
+      (latest) => latest.term > previousTerm,
+      { timeoutMs: outcome === 'done' ? 0 : NEW_TERM_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal },
     );
-    if (term > before) {
-      const status = sent === 'done' ? 204 : 0;
+    if (term > previousTerm) {
+      const status = outcome === 'done' ? 204 : 0;
       await run.record({ event: 'write', peer: session.peer.name, request: `POST ${path}`, fields: [], status });
-      await recordNewTerm(run, before, term);
+      await recordNewTerm(run, previousTerm, term);
       return;
     }
     // Retry once if the connection failed and the term is unchanged. A request that timed out may still be in flight.
-    if (again || sent !== 'broken off') break;
+    if (isRetry || outcome !== 'broken off') break;
   }
-  throw new QuorateError('outcome-unknown', `the keyring is still at term ${before}`, {
+  throw new QuorateError('outcome-unknown', `the keyring is still at term ${previousTerm}`, {
     hint: 'Resume the ceremony: it checks the keyring term first, and rotates only if the term has not increased.',
   });
 }
@@ -113,16 +113,16 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
  */
 async function sendRotation(session: PeerSession, path: string): Promise<'done' | 'broken off' | 'timed out'> {
   try {
-    const reply = await session.request('POST', path, {});
-    if (reply.status === 200 || reply.status === 204) return 'done';
-    if (reply.status === 403) {
+    const response = await session.request('POST', path, {});
+    if (response.status === 200 || response.status === 204) return 'done';
+    if (response.status === 403) {
       throw new QuorateError('denied', 'the token is not permitted to rotate the keyring', {
         hint: `Grant update and sudo on ${path} in the token's policy.`,
       });
     }
     // A 500 can mean that the audit device failed after the rotation (OpenBao 2.7.2).
-    if (reply.status === 500) return 'timed out';
-    throw new QuorateError('server-error', `POST ${path} failed with status ${reply.status}`);
+    if (response.status === 500) return 'timed out';
+    throw new QuorateError('server-error', `POST ${path} failed with status ${response.status}`);
   } catch (error) {
     if (isQuorateError(error, 'server-unreachable')) return 'broken off';
     if (isQuorateError(error, 'server-timeout')) return 'timed out';
@@ -150,11 +150,11 @@ async function describeKeyring(session: PeerSession): Promise<readonly Preflight
   const { term, installed, encryptions } = await readTerm(session);
   const operation = await session.peer.endpoint('rotate-keyring');
   const [method, path] = apiCall('readKeyringRotationConfig', { operation });
-  const reply = await session.request(method, path);
-  const { enabled, interval, max_operations: operations } = getResponseData(reply);
+  const response = await session.request(method, path);
+  const { enabled, interval, max_operations: operations } = getResponseData(response);
   const automatic =
-    reply.status !== 200
-      ? `cannot read the automatic rotation settings (${path}: ${reply.status})`
+    response.status !== 200
+      ? `cannot read the automatic rotation settings (${path}: ${response.status})`
       : enabled === true
         ? `automatic rotation: on, after ${formatScalar(operations)} operations or an interval of ${formatScalar(interval)} s (0: no interval)`
         : 'automatic rotation: off';
@@ -172,15 +172,15 @@ interface Term {
 
 /** Reads `sys/key-status`. Call it on the leader: a standby may not have the newest term yet. */
 async function readTerm(session: PeerSession): Promise<Term> {
-  const reply = await session.request(...apiCall('readKeyStatus'));
-  if (reply.status === 403) {
+  const response = await session.request(...apiCall('readKeyStatus'));
+  if (response.status === 403) {
     throw new QuorateError('denied', 'the token is not permitted to read sys/key-status', {
       hint: "Grant read on sys/key-status in the token's policy: the key term is needed to verify the rotation.",
     });
   }
-  const { term, install_time: installed, encryptions } = getResponseData(reply);
-  if (reply.status !== 200 || typeof term !== 'number') {
-    throw new QuorateError('server-response', `sys/key-status returned status ${reply.status} and no key term`);
+  const { term, install_time: installed, encryptions } = getResponseData(response);
+  if (response.status !== 200 || typeof term !== 'number') {
+    throw new QuorateError('server-response', `sys/key-status returned status ${response.status} and no key term`);
   }
   return {
     term,

@@ -39,30 +39,33 @@ export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   name: 'rotate-root-key',
   schema: rotateRootKeyScript,
   faults(script) {
-    const issuing = toShareRotationScript(script);
-    if (issuing !== undefined) return validateRotationScript(issuing);
-    const faults = [...validateParticipants(script)];
+    const shareScript = toShareRotationScript(script);
+    if (shareScript !== undefined) return validateRotationScript(shareScript);
+    const problems = [...validateParticipants(script)];
     for (const name of ['shares', 'threshold', 'custodians'] as const) {
       if (script.seal === 'auto' && script[name] !== undefined)
-        faults.push(`${name}: with \`seal: auto\` no shares are issued; remove this setting`);
+        problems.push(`${name}: with \`seal: auto\` no shares are issued; remove this setting`);
       if (script.seal === 'shamir' && script[name] === undefined)
-        faults.push(`${name} is missing (for a cluster with auto-unseal, set \`seal: auto\`)`);
+        problems.push(`${name} is missing (for a cluster with auto-unseal, set \`seal: auto\`)`);
     }
-    return faults;
+    return problems;
   },
   async preflight(script, run) {
     const purpose = 'rotate-root-key';
-    const issuing = toShareRotationScript(script);
-    if (issuing === undefined) {
+    const shareScript = toShareRotationScript(script);
+    if (shareScript === undefined) {
       const findings = await runRotationPreflight(run, { purpose, takesEffect: true, shares: 'rotate-recovery-key' });
       return [...findings, ...checkEnoughCustodiansHaveSshKeys(run)];
     }
-    return [...(await runShareRotationPreflight(run, issuing, purpose)), ...(await checkNamespaceRotationSafety(run))];
+    return [
+      ...(await runShareRotationPreflight(run, shareScript, purpose)),
+      ...(await checkNamespaceRotationSafety(run)),
+    ];
   },
   remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-root-key' }),
   steps(script, keys) {
-    const issuing = toShareRotationScript(script);
-    if (issuing !== undefined) return createRotationSteps(createRotationPlan(issuing, 'rotate-root-key', keys));
+    const shareScript = toShareRotationScript(script);
+    if (shareScript !== undefined) return createRotationSteps(createRotationPlan(shareScript, 'rotate-root-key', keys));
     const { snapshot, cold } = script;
     return createAutoUnsealRotationSteps(omitUndefined({ snapshot, cold }));
   },

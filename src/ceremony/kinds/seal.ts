@@ -36,17 +36,19 @@ export const sealCeremony: CeremonyKind<SealScript> = {
 
   async preflight(_script, run) {
     // Sealing must work in an emergency: unreachable or inconsistent peers do not block it, but other operations do.
-    const surveys = await fetchClusterStatus(run);
-    const mute = surveys.filter(({ state }) => state === 'unreachable');
+    const statuses = await fetchClusterStatus(run);
+    const unreachable = statuses.filter(({ state }) => state === 'unreachable');
     return [
       {
         code: 'reachable',
-        severity: mute.length < surveys.length ? 'ok' : 'error',
-        message: `${surveys.length - mute.length} of ${surveys.length} peers are reachable`,
-        ...(mute.length < surveys.length ? {} : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
+        severity: unreachable.length < statuses.length ? 'ok' : 'error',
+        message: `${statuses.length - unreachable.length} of ${statuses.length} peers are reachable`,
+        ...(unreachable.length < statuses.length
+          ? {}
+          : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
-      ...manualStopNotice(countStandbysThatCannotBeSealed(surveys)),
-      ...(await runAuthenticatedChecks(withReachablePeers(run, surveys), surveys)),
+      ...manualStopNotice(countStandbysThatCannotBeSealed(statuses)),
+      ...(await runAuthenticatedChecks(withReachablePeers(run, statuses), statuses)),
     ];
   },
 
@@ -68,8 +70,8 @@ function manualStopNotice(count: number): readonly PreflightFinding[] {
 }
 
 /** Returns a context without the unreachable peers, which cannot be checked and must not prevent sealing the others. */
-function withReachablePeers(run: PreflightContext, surveys: readonly PeerStatus[]): PreflightContext {
-  const peers = surveys.filter(({ state }) => state !== 'unreachable').map(({ peer }) => peer);
+function withReachablePeers(run: PreflightContext, statuses: readonly PeerStatus[]): PreflightContext {
+  const peers = statuses.filter(({ state }) => state !== 'unreachable').map(({ peer }) => peer);
   return { ...run, cluster: { ...run.cluster, peers } };
 }
 
@@ -78,8 +80,8 @@ function unlessSealed(step: CeremonyStep): CeremonyStep {
   return {
     ...step,
     async done(run) {
-      const surveys = await fetchClusterStatus(run);
-      return areAllSealed(surveys) || (hasActive(surveys) && step.done(run));
+      const statuses = await fetchClusterStatus(run);
+      return areAllSealed(statuses) || (hasActive(statuses) && step.done(run));
     },
     async run(run) {
       if (hasActive(await fetchClusterStatus(run))) {
@@ -108,26 +110,26 @@ function quorumStep(script: SealScript): CeremonyStep {
 
 /** Verifies that the cluster can be unsealed again. Uses the servers' seal type: the roster may predate a migration. */
 async function proveUnsealable(run: CeremonyContext): Promise<void> {
-  const surveys = await fetchClusterStatus(run);
-  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir'))
+  const statuses = await fetchClusterStatus(run);
+  if (!statuses.some(({ seal: status }) => status !== undefined && status.type !== 'shamir'))
     return checkSharesAgainstRoster(run);
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
   // Sealing Vault leaves too few standbys to elect an active node, which the test needs.
-  if (!surveys.some(isPeerUnsealed) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
+  if (!statuses.some(isPeerUnsealed) || (hasBegun && !hasMajority(statuses) && !hasActive(statuses))) {
     return run.record({
       event: 'note',
       text: 'auto-unseal was not tested, because the cluster is already out of service',
     });
   }
-  const peer = await assertAutoUnsealWorks(run, surveys);
+  const peer = await assertAutoUnsealWorks(run, statuses);
   const finding = `the auto-unseal mechanism of ${peer} has encrypted a test value; decryption was not tested`;
   await run.record({ event: 'check', code: UNSEAL_QUORUM_CHECK, ok: true, finding });
 }
 
-const areAllSealed = (surveys: readonly PeerStatus[]): boolean => surveys.every(({ state }) => state === 'sealed');
-const hasActive = (surveys: readonly PeerStatus[]): boolean => surveys.some(({ state }) => state === 'active');
-const hasMajority = (surveys: readonly PeerStatus[]): boolean =>
-  surveys.filter(isPeerUnsealed).length > surveys.length / 2;
+const areAllSealed = (statuses: readonly PeerStatus[]): boolean => statuses.every(({ state }) => state === 'sealed');
+const hasActive = (statuses: readonly PeerStatus[]): boolean => statuses.some(({ state }) => state === 'active');
+const hasMajority = (statuses: readonly PeerStatus[]): boolean =>
+  statuses.filter(isPeerUnsealed).length > statuses.length / 2;
 
 const EXPECTED_UNSEAL_QUORUM = 'enough custodians are available to unseal the cluster again';
 
@@ -158,28 +160,28 @@ async function checkSharesAgainstRoster(run: CeremonyContext): Promise<void> {
   }
   const { threshold } = roster;
   const set = getCurrentShareSet(run, 'the shares');
-  const shown = await (run.remote === undefined
+  const verified = await (run.remote === undefined
     ? collectSharesLocally(run, set, threshold, ({ share, admission: { holder = 'A share', generation } }) => {
         share.bytes.wipe();
         run.people.say(`${holder}: matches the roster (generation ${generation}).`);
       })
     : verifySharesRemotely(run, run.remote, set, threshold));
-  if (shown.size < threshold) throw tooFewSharesError(shown.size, threshold);
-  const holders = [...shown.values()];
+  if (verified.size < threshold) throw tooFewSharesError(verified.size, threshold);
+  const holders = [...verified.values()];
   for (const event of buildCustodianEvents(run.events, roster, holders)) await run.record(event);
   await run.record({
     event: 'check',
     code: UNSEAL_QUORUM_CHECK,
     ok: true,
     finding: `unseal shares checked against the roster, and not sent: ${holders.join(', ')}`.slice(0, 390),
-    facts: { shown: shown.size, threshold, generation: roster.generation },
+    facts: { shown: verified.size, threshold, generation: roster.generation },
   });
 }
 
-function tooFewSharesError(shown: number, threshold: number): QuorateError {
+function tooFewSharesError(entered: number, threshold: number): QuorateError {
   return new QuorateError(
     'ceremony-interrupted',
-    `only ${shown} of ${threshold} custodians have entered their share; nothing was sealed`,
+    `only ${entered} of ${threshold} custodians have entered their share; nothing was sealed`,
     { hint: 'Resume the ceremony when enough custodians are available. In an emergency, use --without-quorum.' },
   );
 }

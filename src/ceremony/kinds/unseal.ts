@@ -50,39 +50,41 @@ export const unsealCeremony: CeremonyKind<UnsealScript> = {
   schema: unsealScript,
 
   faults(script) {
-    const faults = validateParticipants(script);
-    if (script.namespace === undefined) return faults;
+    const problems = validateParticipants(script);
+    if (script.namespace === undefined) return problems;
     for (const entry of ['peers', 'namespaces'] as const) {
       if (script[entry] !== undefined)
-        faults.push(
+        problems.push(
           `${entry} cannot be combined with namespace: a namespace is unsealed on the active node, and standbys follow`,
         );
     }
-    return faults;
+    return problems;
   },
 
   async preflight(script, { cluster, policy, signal }) {
-    const surveys = await fetchPeerStatuses(selectPeers(script, cluster.peers), { signal });
-    const mute = surveys.filter(({ state }) => state === 'unreachable');
-    const why = mute
-      .map((survey) => prefixWithPeerName(survey.peer.name, describePeerState(survey)))
+    const statuses = await fetchPeerStatuses(selectPeers(script, cluster.peers), { signal });
+    const unreachable = statuses.filter(({ state }) => state === 'unreachable');
+    const reasons = unreachable
+      .map((status) => prefixWithPeerName(status.peer.name, describePeerState(status)))
       .join('; ')
       .slice(0, 360);
-    const count = `${surveys.length - mute.length} of ${surveys.length} peers are reachable`;
+    const count = `${statuses.length - unreachable.length} of ${statuses.length} peers are reachable`;
     return [
-      mute.length < surveys.length
-        ? passedCheck('reachable', mute.length === 0 ? count : `${count}; ${why}`)
+      unreachable.length < statuses.length
+        ? passedCheck('reachable', unreachable.length === 0 ? count : `${count}; ${reasons}`)
         : {
             code: 'reachable',
             severity: 'error',
-            message: why,
+            message: reasons,
             fix: chooseUnreachablePeerHint(
-              mute,
+              unreachable,
               'Start the servers, or correct their addresses, CA or certificate pins.',
             ),
-            ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
+            ...(unreachable.every(({ fault }) => fault?.code === 'server-identity')
+              ? { error: 'server-identity' }
+              : {}),
           },
-      ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(downgradeFinding),
+      ...[...checkSameVersion(statuses), ...checkClockSkew(statuses, policy)].map(downgradeFinding),
     ];
   },
 
@@ -108,29 +110,29 @@ function collectStep(script: UnsealScript): CeremonyStep {
         : `submit shares to the active node until ${script.namespace} is unsealed; the standbys follow`,
     who: 'custodians',
     async done(run) {
-      const surveys = await fetchPeerStatuses(selectPeers(script, run.cluster.peers), { signal: run.signal });
-      const open = surveys.every(isPeerUnsealed);
-      return open && (await areNamespacesUnsealed(run, selectNamespaces(script, run)));
+      const statuses = await fetchPeerStatuses(selectPeers(script, run.cluster.peers), { signal: run.signal });
+      const allUnsealed = statuses.every(isPeerUnsealed);
+      return allUnsealed && (await areNamespacesUnsealed(run, selectNamespaces(script, run)));
     },
     async run(run) {
       const peers = selectPeers(script, run.cluster.peers);
       for (const { message } of (await joinUninitialisedPodsToRaft(run, peers)).failures)
         run.people.say(`  ${message}`);
-      const left = await unsealSelectedPeers(run, peers, script);
+      const failures = await unsealSelectedPeers(run, peers, script);
       // Namespaces can be reached only through an unsealed peer.
-      const inner = left.length < peers.length ? selectNamespaces(script, run) : [];
-      const shut = await unsealNamespaces(run, inner, (inside) =>
-        unsealSelectedPeers(inside, inside.cluster.peers, script),
+      const namespaces = failures.length < peers.length ? selectNamespaces(script, run) : [];
+      const namespaceFailures = await unsealNamespaces(run, namespaces, (namespaceRun) =>
+        unsealSelectedPeers(namespaceRun, namespaceRun.cluster.peers, script),
       );
-      if (left.length > 0) {
+      if (failures.length > 0) {
         const empty = (await fetchPeerStatuses(peers, { signal: run.signal })).filter(isEmpty);
-        throw stillSealedError(run, [...left, ...shut], {
-          open: peers.length - left.length,
+        throw stillSealedError(run, [...failures, ...namespaceFailures], {
+          open: peers.length - failures.length,
           peers: peers.length,
           empty,
         });
       }
-      if (shut.length > 0) throw namespacesSealedError(shut);
+      if (namespaceFailures.length > 0) throw namespacesSealedError(namespaceFailures);
     },
   };
 }
@@ -150,36 +152,40 @@ async function unsealSelectedPeers(
   peers: readonly Peer[],
   script: UnsealScript,
 ): Promise<readonly UnsealFailure[]> {
-  const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
-  const { sealed, away } = await selectPeersToUnseal(run, surveys);
-  await assertInitialised(run, surveys);
-  assertUnsealable(surveys, sealed);
+  const statuses = await fetchPeerStatuses(peers, { signal: run.signal });
+  const { sealed, away } = await selectPeersToUnseal(run, statuses);
+  await assertInitialised(run, statuses);
+  assertUnsealable(statuses, sealed);
   assertClusterIdMatchesRoster(sealed, run.roster);
   const wants = createShareCountCheck(sealed, run.roster, { unlistedShare: script['unlisted-share'] });
-  const odd = sealed.flatMap(({ peer, seal }) => {
+  const mismatched = sealed.flatMap(({ peer, seal }) => {
     const why = wants(seal);
     return why === undefined ? [] : [{ peer, why, otherShares: true }];
   });
-  const auto = sealed.filter(({ seal }) => seal.type !== 'shamir');
-  if (auto.length > 0) printAutoUnsealNotice(run, auto);
-  const left = await unsealPeers(
+  const autoUnsealPeers = sealed.filter(({ seal }) => seal.type !== 'shamir');
+  if (autoUnsealPeers.length > 0) printAutoUnsealNotice(run, autoUnsealPeers);
+  const failures = await unsealPeers(
     run,
     sealed.filter(({ seal }) => wants(seal) === undefined),
     {
       set: getCurrentShareSet(run, 'the shares'),
       unlistedShare: script['unlisted-share'] || 'doubted',
-      absent: [...odd, ...away],
+      absent: [...mismatched, ...away],
       wants,
     },
   ).catch((error: unknown) => {
     // In a non-interactive run, report the seal failure rather than the missing terminal.
-    throw auto.length > 0 && isQuorateError(error, 'terminal-needed') ? autoUnsealFailedError(auto) : error;
+    throw autoUnsealPeers.length > 0 && isQuorateError(error, 'terminal-needed')
+      ? autoUnsealFailedError(autoUnsealPeers)
+      : error;
   });
-  const autoLeft = auto.filter(({ peer }) => left.some((one) => one.peer === peer.name && one.otherShares !== true));
-  if (autoLeft.length > 0) throw autoUnsealFailedError(autoLeft, left);
-  const behind = left.length > 0 ? [] : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
+  const stillSealedAutoPeers = autoUnsealPeers.filter(({ peer }) =>
+    failures.some((one) => one.peer === peer.name && one.otherShares !== true),
+  );
+  if (stillSealedAutoPeers.length > 0) throw autoUnsealFailedError(stillSealedAutoPeers, failures);
+  const lagging = failures.length > 0 ? [] : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
   await assertSameClusterId(run, peers, run.roster?.['cluster-id']);
-  return [...left, ...behind];
+  return [...failures, ...lagging];
 }
 
 /**
@@ -207,23 +213,23 @@ const isEmpty = ({ state }: PeerStatus): boolean => state === 'uninitialised';
  * create a second cluster, so the hint advises init only if there is no roster and no other peer has data.
  * @throws QuorateError `not-initialised`.
  */
-async function assertInitialised(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<void> {
-  const answering = surveys.filter(({ state }) => state !== 'unreachable');
-  if (answering.length === 0 || !answering.every(isEmpty)) return;
-  if (answering.some(({ peer }) => peer.namespace !== '')) {
+async function assertInitialised(run: CeremonyContext, statuses: readonly PeerStatus[]): Promise<void> {
+  const reachable = statuses.filter(({ state }) => state !== 'unreachable');
+  if (reachable.length === 0 || !reachable.every(isEmpty)) return;
+  if (reachable.some(({ peer }) => peer.namespace !== '')) {
     throw new QuorateError('not-initialised', 'the namespace does not exist: there is nothing to unseal', {
       hint: 'Initialise it with: quorate init SCRIPT.',
     });
   }
-  const all = await fetchPeerStatuses(run.cluster.peers, { signal: run.signal });
-  if (run.roster === undefined && all.every(({ seal }) => seal?.initialised !== true)) {
+  const allStatuses = await fetchPeerStatuses(run.cluster.peers, { signal: run.signal });
+  if (run.roster === undefined && allStatuses.every(({ seal }) => seal?.initialised !== true)) {
     throw new QuorateError('not-initialised', 'the cluster is not initialised: there is nothing to unseal', {
       hint: 'Initialise it with: quorate init SCRIPT.',
     });
   }
-  const names = answering.map(({ peer }) => peer.name).join(', ');
+  const names = reachable.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError('not-initialised', `no data on ${names}, although this cluster was initialised before`, {
-    hint: `${formatJoinHint(answering)}The commands for joining a peer are in docs/recovery.md.`,
+    hint: `${formatJoinHint(reachable)}The commands for joining a peer are in docs/recovery.md.`,
   });
 }
 
@@ -233,8 +239,8 @@ function formatJoinHint(empty: readonly PeerStatus[]): string {
 }
 
 /** @throws QuorateError `not-ready` during a seal migration, `cluster-mismatch` for a mix of Vault and OpenBao. */
-function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly SealedPeer[]): void {
-  const answering = surveys.filter(({ state }) => state !== 'unreachable');
+function assertUnsealable(statuses: readonly PeerStatus[], sealed: readonly SealedPeer[]): void {
+  const reachable = statuses.filter(({ state }) => state !== 'unreachable');
   const migrating = sealed.filter(({ seal }) => seal.migration);
   if (migrating.length > 0) {
     const names = migrating.map(({ peer }) => peer.name).join(', ');
@@ -242,7 +248,7 @@ function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly Seale
       hint: 'If quorate began the migration, resume its ceremony: quorate ceremony records lists it. Finish one that was begun by hand with `operator unseal -migrate`. If no migration is intended, restore the previous seal configuration, restart the server and run quorate unseal.',
     });
   }
-  const flavours = new Set(answering.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
+  const flavours = new Set(reachable.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
   if (flavours.size > 1) {
     throw new QuorateError(
       'cluster-mismatch',
@@ -266,23 +272,23 @@ export function createShareCountCheck(
   roster: CeremonyContext['roster'],
   { unlistedShare }: { readonly unlistedShare: boolean },
 ): ShareCountCheck {
-  const size = (threshold: number, shares: number): string => `${threshold} of ${shares}`;
-  const kinds = new Set(sealed.map(({ seal }) => size(seal.threshold, seal.shares)));
-  if (roster === undefined && kinds.size > 1) {
+  const formatCounts = (threshold: number, shares: number): string => `${threshold} of ${shares}`;
+  const reportedCounts = new Set(sealed.map(({ seal }) => formatCounts(seal.threshold, seal.shares)));
+  if (roster === undefined && reportedCounts.size > 1) {
     throw new QuorateError(
       'cluster-mismatch',
-      `the peers report different thresholds or share counts: ${[...kinds].sort().join(', ')}`,
+      `the peers report different thresholds or share counts: ${[...reportedCounts].sort().join(', ')}`,
       {
         hint: 'Without a roster, quorate cannot tell which threshold is correct. Unseal one peer at a time with --peer.',
       },
     );
   }
-  const follow = roster === undefined || (unlistedShare && kinds.size === 1);
-  const expected = follow ? [...kinds][0] : size(roster.threshold, countShares(roster));
+  const followsPeers = roster === undefined || (unlistedShare && reportedCounts.size === 1);
+  const expected = followsPeers ? [...reportedCounts][0] : formatCounts(roster.threshold, countShares(roster));
   return ({ threshold, shares }) => {
-    const wanted = size(threshold, shares);
-    if (expected === undefined || wanted === expected) return undefined;
-    return `expects ${wanted} shares, not ${expected}, so none were sent`;
+    const reported = formatCounts(threshold, shares);
+    if (expected === undefined || reported === expected) return undefined;
+    return `expects ${reported} shares, not ${expected}, so none were sent`;
   };
 }
 
@@ -302,12 +308,12 @@ function selectPeers(script: UnsealScript, peers: readonly Peer[]): readonly Pee
  * A sealed peer reports the share count and threshold that it read when it started or was last leader (OpenBao 2.7.2).
  * After a rotation changes them, they are stale until a restart, even if the peer already has the new keys.
  */
-function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
-  const odd = left.filter(({ otherShares }) => otherShares === true).map(({ peer }) => peer);
-  if (odd.length === 0) return '';
-  const servers = odd.length === 1 ? 'its server' : 'their servers';
+function formatStaleConfigHint(failures: readonly UnsealFailure[]): string {
+  const mismatched = failures.filter(({ otherShares }) => otherShares === true).map(({ peer }) => peer);
+  if (mismatched.length === 0) return '';
+  const servers = mismatched.length === 1 ? 'its server' : 'their servers';
   return (
-    `If the shares were rotated since ${odd.join(', ')} started, restart ${servers} first. ` +
+    `If the shares were rotated since ${mismatched.join(', ')} started, restart ${servers} first. ` +
     'If the shares were rotated and the roster was not updated, resume that rotation, or use --unlisted-share. ' +
     '--unlisted-share also accepts the earlier shares that a restored snapshot needs. '
   );
@@ -315,39 +321,39 @@ function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
 
 function stillSealedError(
   { cluster }: CeremonyContext,
-  left: readonly UnsealFailure[],
+  failures: readonly UnsealFailure[],
   { open, peers, empty }: { readonly open: number; readonly peers: number; readonly empty: readonly PeerStatus[] },
 ): QuorateError {
-  const { namespace: inside } = cluster;
-  const removed = left.filter(({ cause }) => cause === 'removed').map(({ peer }) => peer);
-  const rest = left.filter(({ peer }) => !removed.includes(peer));
-  const ours = rest.filter(({ peer }) => cluster.peers.some(({ name }) => name === peer));
-  const flags = open === 0 ? '' : ours.map(({ peer }) => ` --peer ${peer}`).join('');
-  const again = inside === undefined ? `quorate unseal${flags}` : `quorate unseal --namespace ${inside}`;
+  const { namespace } = cluster;
+  const removed = failures.filter(({ cause }) => cause === 'removed').map(({ peer }) => peer);
+  const rest = failures.filter(({ peer }) => !removed.includes(peer));
+  const clusterPeers = rest.filter(({ peer }) => cluster.peers.some(({ name }) => name === peer));
+  const flags = open === 0 ? '' : clusterPeers.map(({ peer }) => ` --peer ${peer}`).join('');
+  const command = namespace === undefined ? `quorate unseal${flags}` : `quorate unseal --namespace ${namespace}`;
   const hints = [
     ...(removed.length === 0 ? [] : [formatRemovedPeerHint(removed)]),
     ...(rest.length === 0
       ? []
       : [
-          `${formatJoinHint(empty)}${formatStaleConfigHint(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
+          `${formatJoinHint(empty)}${formatStaleConfigHint(clusterPeers)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${command}`,
         ]),
   ];
   return new QuorateError(
     'sealed',
-    inside !== undefined && left.some(({ peer }) => peer === inside)
-      ? formatUnsealFailures(left)
-      : `${open} of ${peers} peers are unsealed; ${formatUnsealFailures(left)}`,
+    namespace !== undefined && failures.some(({ peer }) => peer === namespace)
+      ? formatUnsealFailures(failures)
+      : `${open} of ${peers} peers are unsealed; ${formatUnsealFailures(failures)}`,
     { hint: hints.join(' ') },
   );
 }
 
-function namespacesSealedError(left: readonly UnsealFailure[]): QuorateError {
-  const [first, ...more] = new Set(left.map(({ peer }) => peer));
-  return new QuorateError('sealed', `the cluster is unsealed; ${formatUnsealFailures(left)}`, {
+function namespacesSealedError(failures: readonly UnsealFailure[]): QuorateError {
+  const [first, ...more] = new Set(failures.map(({ peer }) => peer));
+  return new QuorateError('sealed', `the cluster is unsealed; ${formatUnsealFailures(failures)}`, {
     hint: `When the namespace custodians are available, run: quorate unseal${more.length === 0 ? ` --namespace ${first ?? ''}` : ''}`,
   });
 }
 
-function formatUnsealFailures(left: readonly UnsealFailure[]): string {
-  return left.map((one) => prefixWithPeerName(one.peer, one.why)).join('; ');
+function formatUnsealFailures(failures: readonly UnsealFailure[]): string {
+  return failures.map((one) => prefixWithPeerName(one.peer, one.why)).join('; ');
 }

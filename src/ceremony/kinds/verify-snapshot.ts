@@ -77,9 +77,9 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
       title: 'unseal the snapshot on a temporary server in recovery mode, and decrypt every entry',
       who: 'custodians',
       done: (run) => {
-        const latest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
+        const latestDigest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
         return findRecordedChecks(run.events, READABLE_CHECK).some(
-          ({ ok, facts }) => ok && facts?.['digest'] === latest,
+          ({ ok, facts }) => ok && facts?.['digest'] === latestDigest,
         );
       },
       run: (run) => unsealAndDecrypt(run, script),
@@ -164,9 +164,9 @@ async function recordResult(
   const { failures, ...counts } = result;
   const unread = counts.failed + (isFailedCheckOverridden(run, SEALED_NAMESPACES_CHECK) ? 0 : counts.sealed);
   const ok = unread === 0 && counts.decrypted > 0;
-  const sealed = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
+  const sealedNote = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
   const finding = ok
-    ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealed}`
+    ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealedNote}`
     : `${unread} of the snapshot's ${entries} entries cannot be read`;
   await run.record({ event: 'check', code: READABLE_CHECK, ok, finding, facts: { digest, ...counts } });
   if (ok) {

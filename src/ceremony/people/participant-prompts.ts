@@ -90,13 +90,13 @@ export interface ParticipantInteraction {
   /** Has one custodian decrypt their new share, and returns its fingerprint. */
   prove(share: IssuedShare): Promise<ShareDecryptionConfirmation>;
   /** Decrypts a message that is encrypted to the administrator, such as the root token. */
-  decrypt(what: string, message: Uint8Array, pgpFingerprint: string | undefined): Promise<Secret>;
+  decrypt(label: string, message: Uint8Array, pgpFingerprint: string | undefined): Promise<Secret>;
   /** Prompts twice for a new password. */
   newPassword(question: string): Promise<Secret>;
   password(question: string): Promise<Secret>;
   act(step: ManualStep): Promise<Readonly<Record<string, string>>>;
   /** Asks for a typed confirmation of a deviation from the plan. Returns true if confirmed. */
-  acceptException(question: string, typed: string): Promise<boolean>;
+  acceptException(question: string, confirmationText: string): Promise<boolean>;
   /** Asks whether to keep or discard shares that another client submitted earlier. */
   foreignProgress(peer: string, status: Pick<SealStatus, 'progress' | 'threshold'>): Promise<'go on' | 'reset'>;
 }

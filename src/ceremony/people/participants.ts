@@ -11,13 +11,13 @@ export function buildParticipantEvents(
 ): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
-    (one: ScriptParticipant): RecordEvent => ({
+    (participant: ScriptParticipant): RecordEvent => ({
       event: 'participant',
       role,
-      name: one.name,
-      affiliation: one.affiliation,
-      pgp: one.pgp?.fingerprint,
-      ssh: one.ssh?.fingerprint,
+      name: participant.name,
+      affiliation: participant.affiliation,
+      pgp: participant.pgp?.fingerprint,
+      ssh: participant.ssh?.fingerprint,
     });
   return [
     ...(script.administrator === undefined ? [] : [script.administrator]).map(event('administrator')),
@@ -32,8 +32,8 @@ export function findUnrecordedParticipants(
   lines: readonly RecordEvent[],
 ): RecordEvent[] {
   const key = (event: RecordEvent): string => (event.event === 'participant' ? `${event.role} ${event.name}` : '');
-  const there = new Set(lines.map(key));
-  return expected.filter((event) => !there.has(key(event)));
+  const recorded = new Set(lines.map(key));
+  return expected.filter((event) => !recorded.has(key(event)));
 }
 
 /**
@@ -44,16 +44,16 @@ export function findCustodiansMissingFromScript(
   lines: readonly RecordEvent[],
   rosters: readonly Roster[],
 ): RecordEvent[] {
-  const named = listParticipantNames(lines);
+  const recordedNames = listParticipantNames(lines);
   const entries = rosters.flatMap(({ shares }) => shares);
-  const found = new Map<string, RecordEvent>();
+  const events = new Map<string, RecordEvent>();
   for (const line of lines) {
-    if (line.event !== 'share.accepted' || line.who === undefined || named.has(line.who)) continue;
+    if (line.event !== 'share.accepted' || line.who === undefined || recordedNames.has(line.who)) continue;
     const { who, fingerprint } = line;
     const entry = entries.find((one) => one.holder === who && `sha256:${one.fingerprint.sha256}` === fingerprint);
-    if (entry !== undefined || !found.has(who)) found.set(who, buildCustodianEvent(who, entry));
+    if (entry !== undefined || !events.has(who)) events.set(who, buildCustodianEvent(who, entry));
   }
-  return [...found.values()];
+  return [...events.values()];
 }
 
 /**
@@ -65,10 +65,10 @@ export function buildCustodianEvents(
   roster: Roster,
   holders: readonly string[],
 ): RecordEvent[] {
-  const named = listParticipantNames(lines);
+  const recordedNames = listParticipantNames(lines);
   return [...new Set(holders)].flatMap((name) => {
     const entry = roster.shares.find(({ holder }) => holder === name);
-    return entry === undefined || named.has(name) ? [] : [buildCustodianEvent(name, entry)];
+    return entry === undefined || recordedNames.has(name) ? [] : [buildCustodianEvent(name, entry)];
   });
 }
 

@@ -15,8 +15,8 @@ const VALID_NAME_DESCRIPTION = "a name of letters, digits, spaces and . ' @ _ -"
 
 /** Returns the canonical spelling of a name. */
 export function normalisePersonName(name: string): string {
-  const typed = name.replaceAll(UNICODE_SPACES, ' ').replaceAll('\u2019', "'");
-  return COMPOSABLE_PATTERN.test(typed) ? typed.normalize('NFC') : typed;
+  const cleaned = name.replaceAll(UNICODE_SPACES, ' ').replaceAll('\u2019', "'");
+  return COMPOSABLE_PATTERN.test(cleaned) ? cleaned.normalize('NFC') : cleaned;
 }
 
 export const isValidPersonName = (name: string): boolean =>

@@ -16,9 +16,9 @@ export async function applyRootTokenPlan(
   session: PeerSession,
   plan: RootTokenPlan,
 ): Promise<void> {
-  for (const [index, one] of plan.entries()) {
+  for (const [index, action] of plan.entries()) {
     if (isPlanActionDone(run, index)) continue;
-    await applyAction(run, session, one, formatPlanActionTitle(one, index));
+    await applyAction(run, session, action, formatPlanActionTitle(action, index));
     await run.record({ event: 'plan.done', action: index + 1 });
   }
 }
@@ -30,40 +30,40 @@ export function isRootTokenPlanApplied(run: Pick<CeremonyContext, 'events'>, pla
 
 /** Reports whether the record shows the action at `index` as done. */
 export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, index: number): boolean {
-  return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
+  return events.some((action) => action.event === 'plan.done' && action.action === index + 1);
 }
 
 async function applyAction(
   run: CeremonyContext,
   session: PeerSession,
-  one: RootTokenPlanAction,
+  action: RootTokenPlanAction,
   title: string,
 ): Promise<void> {
-  switch (one.action) {
+  switch (action.action) {
     case 'write':
-      await applyCeremonyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);
+      await applyCeremonyScriptApiWrites(run, session, [{ path: action.path, data: action.data }]);
       return;
     case 'delete':
-      await deletePath(run, session, one.path);
+      await deletePath(run, session, action.path);
       return;
     case 'read':
-      await readAndCheck(run, session, one, title);
+      await readAndCheck(run, session, action, title);
   }
 }
 
 async function readAndCheck(
   run: CeremonyContext,
   session: PeerSession,
-  one: RootTokenPlanAction & { action: 'read' },
+  action: RootTokenPlanAction & { action: 'read' },
   title: string,
 ): Promise<void> {
-  const found = await session.read(one.path, { signal: run.signal });
+  const data = await session.read(action.path, { signal: run.signal });
   const fields =
-    typeof found === 'object' && found !== null
-      ? flattenMountConfig(found as Readonly<Record<string, unknown>>)
+    typeof data === 'object' && data !== null
+      ? flattenMountConfig(data as Readonly<Record<string, unknown>>)
       : undefined;
   const names = fields === undefined ? 'nothing' : Object.keys(fields).sort().join(', ').slice(0, 200);
-  const ok = one.expect === undefined || (fields !== undefined && hasExpectedFields(one.expect, fields));
+  const ok = action.expect === undefined || (fields !== undefined && hasExpectedFields(action.expect, fields));
   // Record field names only: values may be secret.
   await run.record({ event: 'check', code: 'plan-read', ok, finding: `${title}: found ${names}`.slice(0, 390) });
   if (ok) return;
@@ -73,28 +73,28 @@ async function readAndCheck(
 }
 
 async function deletePath(run: CeremonyContext, session: PeerSession, path: string): Promise<void> {
-  let lost: QuorateError | undefined;
-  const reply = await session.request('DELETE', path, undefined, { signal: run.signal }).catch((error: unknown) => {
+  let requestError: QuorateError | undefined;
+  const response = await session.request('DELETE', path, undefined, { signal: run.signal }).catch((error: unknown) => {
     if (!isNoResponseError(error)) throw error;
-    lost = error as QuorateError;
+    requestError = error as QuorateError;
     return undefined;
   });
-  if (reply !== undefined && reply.status >= 300 && reply.status !== 404) {
-    throw new QuorateError('server-error', `DELETE ${path} failed with status ${reply.status}`);
+  if (response !== undefined && response.status >= 300 && response.status !== 404) {
+    throw new QuorateError('server-error', `DELETE ${path} failed with status ${response.status}`);
   }
-  const look = (): Promise<unknown> =>
+  const readBack = (): Promise<unknown> =>
     session.read(path, { signal: run.signal }).catch((error: unknown) => {
       // Some deleted or write-only paths return an error instead of 404 (a disabled mount: 400).
-      if (isQuorateError(error, 'server-error') && lost === undefined) return null;
+      if (isQuorateError(error, 'server-error') && requestError === undefined) return null;
       throw error;
     });
-  if (lost !== undefined && (await look()) !== null) throw lost;
-  await waitUntilChangeVisible(path, look, (left) => left !== null, { signal: run.signal, what: 'deleted' });
+  if (requestError !== undefined && (await readBack()) !== null) throw requestError;
+  await waitUntilChangeVisible(path, readBack, (value) => value !== null, { signal: run.signal, what: 'deleted' });
   await run.record({
     event: 'write',
     peer: session.peer.name,
     request: `DELETE ${path}`,
     fields: [],
-    status: reply?.status ?? 0,
+    status: response?.status ?? 0,
   });
 }

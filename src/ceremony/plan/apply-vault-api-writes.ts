@@ -56,10 +56,10 @@ export async function applyCeremonyScriptApiWrites(
       fields: Object.keys(data).sort(),
       status: 200,
     });
-    const look = (): Promise<string> => findDifferingFields(session, path, data);
+    const compare = (): Promise<string> => findDifferingFields(session, path, data);
     // An unreadable path may not have existed before, so it is no evidence of a stale read.
-    const isOld = (now: string): boolean => now === before && now !== 'unreadable';
-    const after = await waitUntilChangeVisible(path, look, isOld, { signal: run.signal });
+    const isStale = (current: string): boolean => current === before && current !== 'unreadable';
+    const after = await waitUntilChangeVisible(path, compare, isStale, { signal: run.signal });
     if (after !== 'none' && after !== 'unreadable') {
       throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
         hint: 'Correct the value on the server and resume the ceremony, which asks whether to keep your correction.',
@@ -98,28 +98,30 @@ async function findDifferingFields(
   path: string,
   data: Readonly<Record<string, unknown>>,
 ): Promise<string> {
-  const found = await readBackApiPath(session, path).catch((error: unknown) => {
+  const serverData = await readBackApiPath(session, path).catch((error: unknown) => {
     if (isQuorateError(error, 'server-error') || isQuorateError(error, 'denied')) return undefined;
     throw error;
   });
-  if (!isRecord(found)) return 'unreadable';
-  const there = flattenMountConfig(found);
-  const comparable = Object.entries(data).filter(([key]) => key in there);
+  if (!isRecord(serverData)) return 'unreadable';
+  const serverFields = flattenMountConfig(serverData);
+  const comparable = Object.entries(data).filter(([key]) => key in serverFields);
   if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
-  const different = comparable.filter(([key, value]) => !fieldMatchesReadBack(key, value, there)).map(([key]) => key);
+  const different = comparable
+    .filter(([key, value]) => !fieldMatchesReadBack(key, value, serverFields))
+    .map(([key]) => key);
   return different.length === 0 ? 'none' : different.join(', ');
 }
 
 /** Merges a mount's nested `config` into the top level, because a written field may be returned in either. */
-export function flattenMountConfig(found: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
-  const config = found['config'];
-  return isRecord(config) ? { ...config, ...found } : found;
+export function flattenMountConfig(serverData: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const config = serverData['config'];
+  return isRecord(config) ? { ...config, ...serverData } : serverData;
 }
 
 /** Reads `path`. An audit device has no read endpoint (Vault 1.14.0), so it is looked up in the list of devices. */
 export async function readBackApiPath(session: PeerSession, path: string): Promise<unknown> {
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   if (device === undefined) return session.read(path);
-  const list = await session.read(readPath('audits'));
-  return isRecord(list) ? list[`${device}/`] : undefined;
+  const devices = await session.read(readPath('audits'));
+  return isRecord(devices) ? devices[`${device}/`] : undefined;
 }

@@ -27,52 +27,53 @@ export async function findMissingPlanPrerequisite(
   plan: RootTokenPlan,
   index: number,
 ): Promise<string | undefined> {
-  const one = plan[index];
-  if (one === undefined) return undefined;
-  const before = plan.slice(0, index);
-  const mount = parseMountPath(one.path);
-  if (mount !== undefined) return findMissingMount(session, before, one, mount);
-  const above = findEarlierMountAction(before, one.path);
-  if (above?.one.action === 'write') return undefined;
-  if (above !== undefined) {
-    return one.action === 'write'
-      ? `${formatPlanActionTitle(above.one, above.index)} removes the mount that this action needs`
+  const action = plan[index];
+  if (action === undefined) return undefined;
+  const earlierActions = plan.slice(0, index);
+  const mount = parseMountPath(action.path);
+  if (mount !== undefined) return findMissingMount(session, earlierActions, action, mount);
+  const mountAction = findEarlierMountAction(earlierActions, action.path);
+  if (mountAction?.one.action === 'write') return undefined;
+  if (mountAction !== undefined) {
+    return action.action === 'write'
+      ? `${formatPlanActionTitle(mountAction.one, mountAction.index)} removes the mount that this action needs`
       : undefined;
   }
-  if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return findAuditRestriction(session, one);
-  if (one.path.startsWith('sys/namespaces/') && (await isCommunityVault(session))) {
+  if (action.path.startsWith('sys/audit/') && action.action !== 'delete') return findAuditRestriction(session, action);
+  if (action.path.startsWith('sys/namespaces/') && (await isCommunityVault(session))) {
     return 'namespaces need OpenBao, or HashiCorp Vault Enterprise';
   }
-  const help = await fetchPathHelp(session, one.path);
+  const help = await fetchPathHelp(session, action.path);
   if (isUnmountedPathResponse(help)) {
     // A path that does not exist needs no deletion.
-    if (one.action === 'delete') return undefined;
-    const [first = '', second = ''] = one.path.split('/');
+    if (action.action === 'delete') return undefined;
+    const [first = '', second = ''] = action.path.split('/');
     return first === 'auth'
       ? `no auth method is enabled at auth/${second}/`
       : `no secrets engine is enabled at ${first}/`;
   }
   if (help.status === 404) return `${await describeServer(session)} has no such path`;
-  return findUnsupportedMethod(one, help);
+  return findUnsupportedMethod(action, help);
 }
 
 async function findMissingMount(
   session: PeerSession,
-  before: RootTokenPlan,
-  one: RootTokenPlanAction,
+  earlierActions: RootTokenPlan,
+  action: RootTokenPlanAction,
   { kind, at, tunes }: MountPath,
 ): Promise<string | undefined> {
-  const last = before.findLast(({ path }) => {
+  const last = earlierActions.findLast(({ path }) => {
     const other = parseMountPath(path);
     return other?.at === at && !other.tunes;
   });
-  const isThere =
+  const exists =
     last === undefined || last.action === 'read'
       ? !isUnmountedPathResponse(await fetchPathHelp(session, at))
       : last.action === 'write';
-  const what = kind === 'auth' ? 'auth method' : 'secrets engine';
-  if (one.action === 'write' && !tunes) return isThere ? undefined : findMissingPlugin(session, kind, one.data['type']);
-  return isThere || one.action === 'delete' ? undefined : `no ${what} is enabled at ${at}/`;
+  const mountLabel = kind === 'auth' ? 'auth method' : 'secrets engine';
+  if (action.action === 'write' && !tunes)
+    return exists ? undefined : findMissingPlugin(session, kind, action.data['type']);
+  return exists || action.action === 'delete' ? undefined : `no ${mountLabel} is enabled at ${at}/`;
 }
 
 /** Returns a message if the server has no plugin of this type, as far as the token can read the catalogue. */
@@ -89,26 +90,28 @@ async function findMissingPlugin(
   return status === 404 ? `${await describeServer(session)} has no plugin ${name}` : undefined;
 }
 
-async function findAuditRestriction(session: PeerSession, one: RootTokenPlanAction): Promise<string | undefined> {
-  if (one.action !== 'write') return undefined;
+async function findAuditRestriction(session: PeerSession, action: RootTokenPlanAction): Promise<string | undefined> {
+  if (action.action !== 'write') return undefined;
   const { flavour } = await session.peer.sealStatus();
   return flavour === 'openbao'
     ? 'OpenBao enables audit devices only from its configuration, unless unsafe_allow_api_audit_creation is set there'
     : undefined;
 }
 
-function findUnsupportedMethod(one: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
+function findUnsupportedMethod(action: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
   if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
   // KV version 2 has a catch-all route for paths written in the style of version 1.
   if (routes.length === 1 && routes[0]?.[0] === '/^.*$') {
-    const [mount = '', ...rest] = one.path.split('/');
+    const [mount = '', ...rest] = action.path.split('/');
     return `${mount}/ is a KV version 2 engine: use the path ${mount}/data/${rest.join('/')}`;
   }
   const methods = new Set(routes.flatMap(([, route]) => Object.keys(route)));
-  const known = ['get', 'post', 'delete'].some((method) => methods.has(method));
-  return !known || methods.has(METHOD[one.action]) ? undefined : `the path does not support ${one.action}`;
+  const hasKnownMethod = ['get', 'post', 'delete'].some((method) => methods.has(method));
+  return !hasKnownMethod || methods.has(METHOD[action.action])
+    ? undefined
+    : `the path does not support ${action.action}`;
 }
 
 function parseMountPath(path: string): MountPath | undefined {
@@ -124,14 +127,14 @@ function parseMountPath(path: string): MountPath | undefined {
 
 /** Finds the last earlier action that enables or disables the mount containing `path`. */
 function findEarlierMountAction(
-  before: RootTokenPlan,
+  earlierActions: RootTokenPlan,
   path: string,
 ): { readonly one: RootTokenPlanAction; readonly index: number } | undefined {
-  const index = before.findLastIndex((one) => {
+  const index = earlierActions.findLastIndex((one) => {
     const mount = parseMountPath(one.path);
     return mount !== undefined && !mount.tunes && one.action !== 'read' && path.startsWith(`${mount.at}/`);
   });
-  const one = before[index];
+  const one = earlierActions[index];
   return one === undefined ? undefined : { one, index };
 }
 

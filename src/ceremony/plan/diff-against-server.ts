@@ -31,14 +31,15 @@ export async function diffPlanAgainstServer(
       findings.push(passedCheck('plan', sanitiseLine(`${formatPlanActionTitle(one, index)}: already applied`)));
       continue;
     }
-    const there = await readPathState(session, one);
-    const written = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
-    const missing =
-      (await findMissingPlanPrerequisite(session, plan, index)) ?? (written ? undefined : findConflict(one, there));
-    const ok = missing === undefined;
-    const [said = '', ...lines] = describeAction(one, there);
-    const head = missing ?? said;
-    const title = `${formatPlanActionTitle(one, index)}: ${head}`;
+    const current = await readPathState(session, one);
+    const isWrittenEarlier = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
+    const problem =
+      (await findMissingPlanPrerequisite(session, plan, index)) ??
+      (isWrittenEarlier ? undefined : findConflict(one, current));
+    const ok = problem === undefined;
+    const [summary = '', ...lines] = describeAction(one, current);
+    const headline = problem ?? summary;
+    const title = `${formatPlanActionTitle(one, index)}: ${headline}`;
     findings.push({
       code: 'plan',
       severity: ok ? 'ok' : 'error',
@@ -55,16 +56,16 @@ export async function diffPlanAgainstServer(
 }
 
 /** Returns the reason why an action must fail, given the path's current state, or undefined. */
-function findConflict(one: RootTokenPlanAction, there: PathState): string | undefined {
-  if (one.action === 'read' && one.expect !== undefined) {
-    if (there.kind === 'absent') return 'expected, but does not exist';
-    if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields))
+function findConflict(action: RootTokenPlanAction, current: PathState): string | undefined {
+  if (action.action === 'read' && action.expect !== undefined) {
+    if (current.kind === 'absent') return 'expected, but does not exist';
+    if (current.kind === 'there' && !hasExpectedFields(action.expect, current.fields))
       return 'exists, but differs from the expected values';
   }
-  const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
-  if (!enables || there.kind !== 'there') return undefined;
-  const different = Object.entries(one.data).flatMap(([key, value]) =>
-    key in there.fields && !fieldMatchesReadBack(key, value, there.fields) ? [key] : [],
+  const enablesMount = action.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(action.path);
+  if (!enablesMount || current.kind !== 'there') return undefined;
+  const different = Object.entries(action.data).flatMap(([key, value]) =>
+    key in current.fields && !fieldMatchesReadBack(key, value, current.fields) ? [key] : [],
   );
   return different.length === 0
     ? undefined
@@ -81,39 +82,41 @@ export function hasExpectedFields(
 
 async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
   try {
-    const found = await readBackApiPath(session, path);
-    if (found === null || found === undefined) return { kind: 'absent' };
-    if (typeof found !== 'object' || Array.isArray(found)) return { kind: 'unreadable' };
-    return { kind: 'there', fields: flattenMountConfig(found as Readonly<Record<string, unknown>>) };
+    const data = await readBackApiPath(session, path);
+    if (data === null || data === undefined) return { kind: 'absent' };
+    if (typeof data !== 'object' || Array.isArray(data)) return { kind: 'unreadable' };
+    return { kind: 'there', fields: flattenMountConfig(data as Readonly<Record<string, unknown>>) };
   } catch (error) {
     if (isQuorateError(error, 'denied') || isQuorateError(error, 'server-error')) return { kind: 'unreadable' };
     throw error;
   }
 }
 
-function describeAction(one: RootTokenPlanAction, there: PathState): readonly string[] {
+function describeAction(action: RootTokenPlanAction, current: PathState): readonly string[] {
   const state =
-    there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
-  if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
-  if (one.action === 'read') {
-    if (there.kind !== 'there') return [state];
-    if (one.expect === undefined) return [`exists (${Object.keys(there.fields).sort().join(', ')})`];
+    current.kind === 'there' ? 'exists' : current.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
+  if (action.action === 'delete') return [current.kind === 'there' ? 'exists, will be deleted' : state];
+  if (action.action === 'read') {
+    if (current.kind !== 'there') return [state];
+    if (action.expect === undefined) return [`exists (${Object.keys(current.fields).sort().join(', ')})`];
     return [
-      hasExpectedFields(one.expect, there.fields)
+      hasExpectedFields(action.expect, current.fields)
         ? 'exists, as expected'
         : 'exists, but differs from the expected values',
     ];
   }
-  if (there.kind !== 'there') {
-    const all = Object.entries(one.data).flatMap(([key, value]) => formatAddedField(key, value));
-    return [there.kind === 'absent' ? 'new' : state, ...truncateLines(all)];
+  if (current.kind !== 'there') {
+    const addedLines = Object.entries(action.data).flatMap(([key, value]) => formatAddedField(key, value));
+    return [current.kind === 'absent' ? 'new' : state, ...truncateLines(addedLines)];
   }
-  const different = Object.entries(one.data).filter(([key, value]) => !fieldMatchesReadBack(key, value, there.fields));
+  const different = Object.entries(action.data).filter(
+    ([key, value]) => !fieldMatchesReadBack(key, value, current.fields),
+  );
   if (different.length === 0) return ['no change'];
-  const may = mayShowValues(one.path);
+  const mayShow = mayShowValues(action.path);
   return [
     `changes ${different.map(([key]) => key).join(', ')}`,
-    ...truncateLines(different.flatMap(([key, value]) => formatChangedField(key, value, there.fields, may))),
+    ...truncateLines(different.flatMap(([key, value]) => formatChangedField(key, value, current.fields, mayShow))),
   ];
 }
 

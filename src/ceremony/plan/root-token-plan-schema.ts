@@ -30,6 +30,6 @@ export function validateRootTokenPlan(actions: RootTokenPlan): string[] {
 }
 
 /** Formats an action for the record and the terminal: `2 write sys/policies/acl/app`. */
-export function formatPlanActionTitle(one: RootTokenPlanAction, index: number): string {
-  return `${index + 1} ${one.action} ${one.path}`;
+export function formatPlanActionTitle(planAction: RootTokenPlanAction, index: number): string {
+  return `${index + 1} ${planAction.action} ${planAction.path}`;
 }

@@ -13,9 +13,9 @@ export function summarisePemCertificates(text: string): string {
     try {
       const { subject, validToDate, fingerprint256 } = new X509Certificate(pem);
       // A certificate may have no subject, despite the declared type.
-      const whose = ((subject as string | undefined) ?? '').split('\n').join(', ') || 'no subject';
+      const subjectLine = ((subject as string | undefined) ?? '').split('\n').join(', ') || 'no subject';
       return [
-        `certificate of ${whose}, valid until ${validToDate.toISOString().slice(0, 10)}, SHA-256 fingerprint:`,
+        `certificate of ${subjectLine}, valid until ${validToDate.toISOString().slice(0, 10)}, SHA-256 fingerprint:`,
         fingerprint256.slice(0, HALF_FINGERPRINT_CHARS),
         fingerprint256.slice(HALF_FINGERPRINT_CHARS),
       ].join('\n');

@@ -13,18 +13,19 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 /** Preflight checks common to all kinds, based on one status query of the peers. */
 
 /** Checks that every peer responds. */
-export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFinding[] {
-  const lost = surveys.filter((survey) => survey.state === 'unreachable');
-  if (lost.length === 0) {
-    return [passedCheck('reachable', `${surveys.length} of ${surveys.length} peers are reachable`)];
+export function checkPeersReachable(statuses: readonly PeerStatus[]): PreflightFinding[] {
+  const unreachable = statuses.filter((status) => status.state === 'unreachable');
+  if (unreachable.length === 0) {
+    return [passedCheck('reachable', `${statuses.length} of ${statuses.length} peers are reachable`)];
   }
-  const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
-  return lost.map((survey) => ({
+  const allFailedIdentityCheck =
+    unreachable.length === statuses.length && unreachable.every(({ fault }) => fault?.code === 'server-identity');
+  return unreachable.map((status) => ({
     code: 'reachable',
-    ...(nobodyProved ? { error: 'server-identity' as const } : {}),
+    ...(allFailedIdentityCheck ? { error: 'server-identity' as const } : {}),
     severity: 'error',
-    message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no response'}`,
-    fix: chooseUnreachablePeerHint([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
+    message: `${status.peer.name} at ${status.peer.address}: ${status.fault?.message ?? 'no response'}`,
+    fix: chooseUnreachablePeerHint([status], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
   }));
 }
 
@@ -35,27 +36,27 @@ export function warnOfPodsWithoutTls(peers: readonly Peer[]): PreflightFinding[]
 }
 
 /** Prefers the hint of a TLS error, or of an error that involves a proxy or kubectl: the peer may well be running then. */
-export function chooseUnreachablePeerHint(surveys: readonly PeerStatus[], otherwise: string): string {
-  const specific = surveys.find(
+export function chooseUnreachablePeerHint(statuses: readonly PeerStatus[], fallback: string): string {
+  const specific = statuses.find(
     ({ fault, peer: { settings } }) =>
       fault?.code === 'server-identity' ||
       (settings.pod ?? settings.proxy ?? settings.ignoredProxyVariable) !== undefined,
   );
-  return specific?.fault?.hint ?? otherwise;
+  return specific?.fault?.hint ?? fallback;
 }
 
 /** Checks that all responding peers run the same product and version. */
-export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFinding[] {
+export function checkSameVersion(statuses: readonly PeerStatus[]): PreflightFinding[] {
   const versions = new Set(
-    surveys.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
+    statuses.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
   );
   if (versions.size === 0) return [];
-  const hidden = surveys.filter(({ seal }) => seal?.version === '');
+  const hidden = statuses.filter(({ seal }) => seal?.version === '');
   if (hidden.length > 0) {
     const names = hidden.map(({ peer }) => peer.name).join(', ');
-    const compared = checkSameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
+    const mismatches = checkSameVersion(statuses.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
     return [
-      ...compared,
+      ...mismatches,
       preflightNotice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`),
     ];
   }
@@ -72,11 +73,11 @@ export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFindi
 }
 
 /** Checks that the peers' clocks agree with this machine's, and therefore with each other. */
-export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyPolicy): PreflightFinding[] {
-  const limit = policy['largest-clock-skew-seconds'] * 1000;
-  const silent = surveys.filter(({ health }) => health !== undefined && health.serverTime === undefined);
-  if (silent.length > 0) {
-    const names = silent.map(({ peer }) => peer.name).join(', ');
+export function checkClockSkew(statuses: readonly PeerStatus[], policy: CeremonyPolicy): PreflightFinding[] {
+  const limitMs = policy['largest-clock-skew-seconds'] * 1000;
+  const withoutTime = statuses.filter(({ health }) => health !== undefined && health.serverTime === undefined);
+  if (withoutTime.length > 0) {
+    const names = withoutTime.map(({ peer }) => peer.name).join(', ');
     return [
       failedCheck(
         'clock',
@@ -85,14 +86,14 @@ export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyP
       ),
     ];
   }
-  const skews = surveys.flatMap(({ peer, health }) => {
+  const skews = statuses.flatMap(({ peer, health }) => {
     const skew = computeClockSkewMs(health);
     return skew === undefined ? [] : [{ name: peer.name, skew }];
   });
-  const off = skews.filter(({ skew }) => Math.abs(skew) > limit);
+  const skewed = skews.filter(({ skew }) => Math.abs(skew) > limitMs);
   if (skews.length === 0) return [];
-  if (off.length === 0) return [passedCheck('clock', `clocks agree within ${limit / 1000} s`)];
-  return off.map(({ name, skew }) =>
+  if (skewed.length === 0) return [passedCheck('clock', `clocks agree within ${limitMs / 1000} s`)];
+  return skewed.map(({ name, skew }) =>
     failedCheck(
       'clock',
       `the clock of ${name} is ${Math.round(Math.abs(skew) / 1000)} s ${skew > 0 ? 'ahead of' : 'behind'} this machine's`,
@@ -119,16 +120,16 @@ const LEADER_CHECK_ROUNDS = 3;
 
 /**
  * Runs the checks for an unsealed cluster with the administrator's token on the active node: the lock is free, no peer
- * has an operation in progress, and the checks in `more` pass. A missing active node or a failed login is returned as
+ * has an operation in progress, and the checks in `extraChecks` pass. A missing active node or a failed login is returned as
  * the only finding. Changes nothing.
  */
 export async function runAuthenticatedChecks(
   run: PreflightContext,
-  surveys: readonly PeerStatus[],
-  more?: (session: PeerSession) => Promise<readonly PreflightFinding[]>,
+  statuses: readonly PeerStatus[],
+  extraChecks?: (session: PeerSession) => Promise<readonly PreflightFinding[]>,
 ): Promise<readonly PreflightFinding[]> {
   const active =
-    surveys.find(({ state }) => state === 'active')?.peer ?? (await waitForActivePeer(run, hasUnsealedStandby));
+    statuses.find(({ state }) => state === 'active')?.peer ?? (await waitForActivePeer(run, hasUnsealedStandby));
   if (active === undefined) {
     return [
       failedCheck('leader', 'the cluster has no active node', 'Unseal the cluster. Run quorate status for details.'),
@@ -139,14 +140,14 @@ export async function runAuthenticatedChecks(
     session = await run.login(active);
   } catch (error) {
     rethrowUnexpected(error);
-    const mend = error.hint ?? 'Correct the auth settings in quorate.yaml.';
-    return [failedCheck('login', error.message, mend)];
+    const fix = error.hint ?? 'Correct the auth settings in quorate.yaml.';
+    return [failedCheck('login', error.message, fix)];
   }
   try {
     return [
       await checkCeremonyLock(session),
       ...(await checkNoPendingOperations(run)),
-      ...((await more?.(session)) ?? []),
+      ...((await extraChecks?.(session)) ?? []),
     ];
   } finally {
     session.close();
@@ -159,19 +160,19 @@ const NO_ACTIVE_NODE = 'none';
 export async function checkSingleLeader(run: PreflightContext): Promise<PreflightFinding[]> {
   await waitForActivePeer(run, hasUnsealedStandby);
   const seen = new Set<string>();
-  for (let look = 0; look < LEADER_CHECK_ROUNDS; look += 1) {
+  for (let round = 0; round < LEADER_CHECK_ROUNDS; round += 1) {
     // Over a kept-alive connection, a load balancer would be indistinguishable from the peer that it chose.
     for (const peer of run.cluster.peers) peer.reconnect();
-    const surveys = await fetchClusterStatus(run);
-    const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
-    const told = new Set(surveys.flatMap(({ leader }) => leader?.leaderAddress ?? []));
+    const statuses = await fetchClusterStatus(run);
+    const active = statuses.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
+    const reportedLeaders = new Set(statuses.flatMap(({ leader }) => leader?.leaderAddress ?? []));
     seen.add(
-      `${active.join(' and ') || NO_ACTIVE_NODE}${told.size > 1 ? `, but the peers report the leaders ${[...told].sort().join(' and ')}` : ''}`,
+      `${active.join(' and ') || NO_ACTIVE_NODE}${reportedLeaders.size > 1 ? `, but the peers report the leaders ${[...reportedLeaders].sort().join(' and ')}` : ''}`,
     );
   }
   const [first = ''] = seen;
-  const one = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
-  if (one) return [passedCheck('leader', `${first} is the active node`)];
+  const hasSingleLeader = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
+  if (hasSingleLeader) return [passedCheck('leader', `${first} is the active node`)];
   if (seen.size === 1 && first === NO_ACTIVE_NODE) {
     const fix = 'Run quorate status. If the peers are sealed, run quorate unseal.';
     return [failedCheck('leader', 'no peer is the active node', fix)];

@@ -53,16 +53,16 @@ function formatFinding({ code, message, fix }: PreflightFinding): string {
 }
 
 /** Converts findings to error details, each with its fix. */
-export const findingsToErrorDetails = (unfit: readonly PreflightFinding[]): readonly DocumentIssue[] =>
-  unfit.map((one) => ({ message: formatFinding(one) }));
+export const findingsToErrorDetails = (failures: readonly PreflightFinding[]): readonly DocumentIssue[] =>
+  failures.map((one) => ({ message: formatFinding(one) }));
 
 /** Builds the error for findings that stop a ceremony. */
-export function preflightFailedError(unfit: readonly PreflightFinding[]): QuorateError {
+export function preflightFailedError(failures: readonly PreflightFinding[]): QuorateError {
   return new QuorateError(
-    unfit.find(({ error }) => error !== undefined)?.error ?? 'preflight-failed',
-    `${formatCount(unfit.length, 'check', 'checks')} failed; nothing was changed`,
+    failures.find(({ error }) => error !== undefined)?.error ?? 'preflight-failed',
+    `${formatCount(failures.length, 'check', 'checks')} failed; nothing was changed`,
     {
-      faults: findingsToErrorDetails(unfit),
+      faults: findingsToErrorDetails(failures),
       hint: 'Fix these problems and try again. In an emergency, start again with --accept CODE --reason TEXT; the reason is recorded.',
     },
   );

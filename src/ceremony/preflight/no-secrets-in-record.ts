@@ -13,24 +13,25 @@ import type { BaseCeremonyScript } from '../engine/ceremony-script-schema.ts';
  */
 export function assertNoSecretsInRecordedSettings(
   script: BaseCeremonyScript,
-  setting: { readonly cluster: CeremonyCluster; readonly scriptFolder: string },
+  environment: { readonly cluster: CeremonyCluster; readonly scriptFolder: string },
   folder: string,
 ): void {
-  for (const [index, { name, address }] of setting.cluster.peers.entries()) {
+  for (const [index, { name, address }] of environment.cluster.peers.entries()) {
     const peer = `of the cluster's peer ${index + 1}`;
     if (mayContainSecret(name)) throw unrecordableValueError(`the name ${peer}`);
     if (!isAddressOrPathSafeToRecord(address)) throw unrecordableValueError(`the address ${peer}`);
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
-  const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
-  if (!isAddressOrPathSafeToRecord(join(place, 'snapshot')))
+  const snapshotFolder =
+    snapshot?.folder === undefined ? dirname(folder) : resolve(environment.scriptFolder, snapshot.folder);
+  if (!isAddressOrPathSafeToRecord(join(snapshotFolder, 'snapshot')))
     throw unrecordableValueError('the path of the records or snapshots folder');
 }
 
-function unrecordableValueError(what: string): QuorateError {
+function unrecordableValueError(description: string): QuorateError {
   return new QuorateError(
     'usage',
-    `${what} cannot be written to the ceremony record: it looks like a share or a token, or is too long`,
+    `${description} cannot be written to the ceremony record: it looks like a share or a token, or is too long`,
     {
       hint: 'Nothing was changed. Change that value; if it is a share or a token, treat it as compromised.',
     },

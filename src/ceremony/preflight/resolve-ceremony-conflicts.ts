@@ -12,19 +12,19 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 export async function runPreflightAndResolveConflicts(
   run: CeremonyContext,
   accepted: Map<string, string>,
-  look: () => Promise<readonly PreflightFinding[]>,
+  runPreflight: () => Promise<readonly PreflightFinding[]>,
 ): Promise<readonly PreflightFinding[]> {
-  let findings = await look();
-  const failed = (): readonly string[] =>
+  let findings = await runPreflight();
+  const listFailedCodes = (): readonly string[] =>
     findings.filter(isErrorFinding).flatMap(({ code }) => (accepted.has(code) ? [] : [code]));
   if (hasBlockingFinding(findings, accepted)) return findings;
-  if (failed().includes(CEREMONY_LOCK_CHECK)) {
-    const why = await offerLockTakeover(run);
-    if (why === undefined) return findings;
-    accepted.set(CEREMONY_LOCK_CHECK, why);
-    findings = await look();
+  if (listFailedCodes().includes(CEREMONY_LOCK_CHECK)) {
+    const reason = await offerLockTakeover(run);
+    if (reason === undefined) return findings;
+    accepted.set(CEREMONY_LOCK_CHECK, reason);
+    findings = await runPreflight();
   }
-  return failed().length > 0 && (await offerToCancelKeyOperations(run)) ? look() : findings;
+  return listFailedCodes().length > 0 && (await offerToCancelKeyOperations(run)) ? runPreflight() : findings;
 }
 
 /** Reports whether a finding stops the ceremony regardless of any answer at the terminal. */

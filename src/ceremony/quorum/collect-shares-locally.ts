@@ -5,18 +5,18 @@ import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set
 
 /**
  * Prompts local custodians for shares and checks each against the roster. Sends none to a server.
- * @param take receives each share, and must wipe it.
+ * @param onShare receives each share, and must wipe it.
  * @returns the custodians' names by x-coordinate; fewer than `needed` if no more shares are entered.
  */
 export async function collectSharesLocally(
   run: CeremonyContext,
   set: ShareSet,
   needed: number,
-  take: (given: SubmittedShare) => void,
+  onShare: (submitted: SubmittedShare) => void,
 ): Promise<ReadonlyMap<string, string>> {
   const holders = new Map<string, string>();
   while (holders.size < needed) {
-    const given = await promptForShare(
+    const submitted = await promptForShare(
       withSharePrompts(run, set),
       {
         needed,
@@ -30,9 +30,9 @@ export async function collectSharesLocally(
       // Never accept an unlisted share: it would prove nothing.
       { unlistedShare: false, roster: set.roster },
     );
-    if (given === null) break;
-    holders.set(given.share.x, given.admission.holder ?? 'somebody');
-    take(given);
+    if (submitted === null) break;
+    holders.set(submitted.share.x, submitted.admission.holder ?? 'somebody');
+    onShare(submitted);
   }
   return holders;
 }

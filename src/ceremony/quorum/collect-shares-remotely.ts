@@ -30,27 +30,27 @@ export async function collectSharesRemotely(
     const { state, nonce, required } = await operation.status(run.signal);
     if (state === 'gone') throwKeyOperationNotInProgress(operation);
     await last?.sending();
-    const look = async (held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus> => {
-      const now = await operation.status(run.signal);
-      if (now.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
-      const over = now.state !== 'collecting';
-      const given = held.filter(mayShareCountTowardThreshold).length;
+    const look = async (received: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus> => {
+      const current = await operation.status(run.signal);
+      if (current.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
+      const over = current.state !== 'collecting';
+      const submittedCount = received.filter(mayShareCountTowardThreshold).length;
       // A share with an unknown outcome may not have counted, so another custodian may hold the result.
-      const wanting = over && awaits !== undefined && held.every((one) => one[awaits] === undefined);
-      const more = wanting ? Math.min(given + 1, set.roster?.shares.length ?? 0) : 0;
-      const counted = over ? Math.max(required, more) : now.progress;
+      const isResultMissing = over && awaits !== undefined && received.every((one) => one[awaits] === undefined);
+      const expectedReceipts = isResultMissing ? Math.min(submittedCount + 1, set.roster?.shares.length ?? 0) : 0;
+      const counted = over ? Math.max(required, expectedReceipts) : current.progress;
       const status = formatShareProgress(over ? required : counted, required);
       return {
         counted,
         needed: required,
         over,
-        fell: !over && now.nonce !== nonce,
+        fell: !over && current.nonce !== nonce,
         // All these receipts were signed before this status was read.
-        lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
+        lost: !knowsShares && !over && current.nonce === nonce && current.progress < submittedCount,
         peers: [
           {
             name: peer,
-            status: wanting
+            status: isResultMissing
               ? `${status}, but no custodian's signed receipt contains the server's final response yet`
               : status,
           },
@@ -60,8 +60,8 @@ export async function collectSharesRemotely(
     const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });
     if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further signed receipt arrived from a remote custodian');
     if (kind === 'over') {
-      const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
-      if (last?.decides === true && !yes)
+      const isConfirmed = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
+      if (last?.decides === true && !isConfirmed)
         return { kind: 'open', why: "no custodian's signed receipt shows that the server accepted the final share" };
       const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
       return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };

@@ -45,12 +45,12 @@ export async function collectShares(
       await operation.cancel(before.nonce);
       continue;
     }
-    const holderOf = (x: string): string =>
+    const getHolder = (x: string): string =>
       counted.get(x)?.holder ?? roster?.shares.find((one) => one.x === x)?.holder ?? `x ${x}`;
-    const present = [...counted.keys()].map(holderOf);
+    const present = [...counted.keys()].map(getHolder);
     if (before.state === 'complete') return { kind: 'complete', made: {}, givers: present };
     const { progress, required } = before;
-    const given = await promptForShare(
+    const submitted = await promptForShare(
       withSharePrompts(run, set),
       {
         needed: required,
@@ -63,30 +63,30 @@ export async function collectShares(
       },
       { unlistedShare: options.unlistedShare ?? false, dead, roster },
     );
-    if (given === null) throwTooFewShares(set, `${required - progress} more`, 'none was entered');
+    if (submitted === null) throwTooFewShares(set, `${required - progress} more`, 'none was entered');
     try {
-      const last = progress + 1 >= required ? options.last : undefined;
-      await last?.prepare?.();
+      const lastShareHooks = progress + 1 >= required ? options.last : undefined;
+      await lastShareHooks?.prepare?.();
       // The state may have changed during the prompt.
-      const now = await operation.status(run.signal);
-      if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
-        if (now.state === 'collecting')
+      const current = await operation.status(run.signal);
+      if (current.state !== 'collecting' || current.nonce !== before.nonce || current.progress !== progress) {
+        if (current.state === 'collecting')
           run.people.say(`  The number of shares submitted on ${peer} has changed, so this share was not sent.`);
         continue;
       }
-      await last?.sending();
-      const outcome = await submitShare(run, operation, now, given, last?.decides);
-      const { holder } = given.admission;
+      await lastShareHooks?.sending();
+      const outcome = await submitShare(run, operation, current, submitted, lastShareHooks?.decides);
+      const { holder } = submitted.admission;
       const isCounted = outcome.kind === 'counted' || outcome.kind === 'again';
       if (isCounted || outcome.kind === 'complete') {
-        run.people.say(`  accepted${holder === undefined ? '' : ` from ${holder}`} (share ${given.share.x})`);
+        run.people.say(`  accepted${holder === undefined ? '' : ` from ${holder}`} (share ${submitted.share.x})`);
       }
       if (outcome.kind === 'complete') {
-        return { kind: 'complete', made: outcome.made, givers: [...present, holder ?? `x ${given.share.x}`] };
+        return { kind: 'complete', made: outcome.made, givers: [...present, holder ?? `x ${submitted.share.x}`] };
       }
-      if (last?.decides === true) {
+      if (lastShareHooks?.decides === true) {
         if (outcome.kind === 'unclear') return { kind: 'open', why: outcome.why };
-        if (last.refused !== undefined) await last.refused();
+        if (lastShareHooks.refused !== undefined) await lastShareHooks.refused();
         else if (!isCounted) {
           const why = `server response: ${outcome.kind}`;
           await recordUnknownRequestOutcome(run, operation, { code: 'server-error', why });
@@ -99,11 +99,11 @@ export async function collectShares(
       }
       if (outcome.kind !== 'wrong set') continue;
       if (options.refusalIsAnswer === true) return outcome;
-      const listed = findRejectedShareFingerprints(roster, [...counted.values(), given.admission], required);
-      dead = new Set([...dead, ...listed]);
-      await run.people.refused(listed.size > 0 ? createOutdatedRosterError(peer) : createWrongSharesError(peer));
+      const rejected = findRejectedShareFingerprints(roster, [...counted.values(), submitted.admission], required);
+      dead = new Set([...dead, ...rejected]);
+      await run.people.refused(rejected.size > 0 ? createOutdatedRosterError(peer) : createWrongSharesError(peer));
     } finally {
-      given.share.bytes.wipe();
+      submitted.share.bytes.wipe();
     }
   }
 }
@@ -121,12 +121,14 @@ function listCountedShares(
   if (progress === 0) return new Map();
   if (knowsShares) {
     // The nonce stays the same after a rejected set, so skip the shares before the rejection.
-    const wrong = events.findLastIndex((one) => one.event === 'share.refused' && one.reason === 'shares-wrong');
-    return listAcceptedShares(events.slice(wrong + 1), nonce, peer);
+    const rejectionIndex = events.findLastIndex(
+      (one) => one.event === 'share.refused' && one.reason === 'shares-wrong',
+    );
+    return listAcceptedShares(events.slice(rejectionIndex + 1), nonce, peer);
   }
   const accepted = listAcceptedShares(events, nonce, peer);
   if (accepted.size === progress) return accepted;
   const offered = events.flatMap((one) => (one.event === 'share.offered' && one.nonce === nonce ? [one.x] : []));
-  const all = new Map(offered.map((x) => [x, accepted.get(x) ?? { generation: 0 }]));
-  return all.size === progress ? all : undefined;
+  const offeredShares = new Map(offered.map((x) => [x, accepted.get(x) ?? { generation: 0 }]));
+  return offeredShares.size === progress ? offeredShares : undefined;
 }

@@ -17,7 +17,7 @@ export class InMemoryShares {
   async collect(run: CeremonyContext, set: ShareSet, threshold: number): Promise<void> {
     if (this.list.length >= threshold) return;
     this.wipe();
-    await collectSharesLocally(run, set, threshold, (given) => this.list.push(given));
+    await collectSharesLocally(run, set, threshold, (submitted) => this.list.push(submitted));
     if (this.list.length < threshold)
       throwTooFewShares(set, `${threshold - this.list.length} more`, 'none was entered');
   }

@@ -38,48 +38,52 @@ export class ServerKeyOperation implements QuorumOperation {
   readonly vanishes: boolean;
   readonly #session: PeerSession;
   readonly #path: string;
-  readonly #giveCall: ApiCall<'PUT'>;
+  readonly #submitCall: ApiCall<'PUT'>;
   readonly #options: Options;
 
-  private constructor(session: PeerSession, path: string, giveCall: ApiCall<'PUT'>, options: Options) {
+  private constructor(session: PeerSession, path: string, submitCall: ApiCall<'PUT'>, options: Options) {
     const { verifies = false, vanishes = verifies } = options;
     this.peer = session.peer.name;
-    this.request = giveCall.join(' ');
+    this.request = submitCall.join(' ');
     // During verification, a share submitted twice counts twice (OpenBao 2.7.2).
     this.knowsShares = !verifies;
     this.vanishes = vanishes;
     this.#session = session;
     this.#path = path;
-    this.#giveCall = giveCall;
+    this.#submitCall = submitCall;
     this.#options = options;
   }
 
   static async on(session: PeerSession, purpose: KeyOperationKind, options: Options = {}): Promise<ServerKeyOperation> {
-    const at = { operation: await session.peer.endpoint(purpose) };
+    const params = { operation: await session.peer.endpoint(purpose) };
     if (options.verifies === true) {
-      const verify = apiCall('submitVerificationShare', at);
-      return new ServerKeyOperation(session, readPath('readVerificationStatus', at), verify, options);
+      const verifyCall = apiCall('submitVerificationShare', params);
+      return new ServerKeyOperation(session, readPath('readVerificationStatus', params), verifyCall, options);
     }
-    const give = apiCall('submitShare', at);
+    const submitCall = apiCall('submitShare', params);
     if (purpose !== 'generate-root') {
-      return new ServerKeyOperation(session, readPath('readRotationStatus', at), give, options);
+      return new ServerKeyOperation(session, readPath('readRotationStatus', params), submitCall, options);
     }
-    return new ServerKeyOperation(session, readPath('readRootAttempt', at), give, { ...options, vanishes: true });
+    return new ServerKeyOperation(session, readPath('readRootAttempt', params), submitCall, {
+      ...options,
+      vanishes: true,
+    });
   }
 
   async status(signal: AbortSignal = new AbortController().signal): Promise<ShareSubmissionProgress> {
     await this.#options.leadership?.check({ signal });
-    const found = await fetchKeyOperationStatus(this.#session, this.#path);
-    const { nonce: own = found?.nonce ?? '' } = this.#options;
-    if (found?.nonce !== own) return { state: 'gone', nonce: own, progress: 0, required: found?.required ?? 0 };
-    const { nonce, progress, required, verificationNonce } = found;
+    const status = await fetchKeyOperationStatus(this.#session, this.#path);
+    const { nonce: expectedNonce = status?.nonce ?? '' } = this.#options;
+    if (status?.nonce !== expectedNonce)
+      return { state: 'gone', nonce: expectedNonce, progress: 0, required: status?.required ?? 0 };
+    const { nonce, progress, required, verificationNonce } = status;
     return { state: verificationNonce === '' ? 'collecting' : 'complete', nonce, progress, required };
   }
 
   async give(share: Share, nonce: string): Promise<ShareSubmissionResponse> {
     const key = encodeShareAsHex(share);
     try {
-      return parseShareResponse(this.peer, await this.#session.request(...this.#giveCall, { key, nonce }));
+      return parseShareResponse(this.peer, await this.#session.request(...this.#submitCall, { key, nonce }));
     } catch (error) {
       if (!isQuorateError(error) || error.code === 'denied' || error.code === 'bug') throw error;
       if (error instanceof AutoUnsealError) throw error;
@@ -110,13 +114,14 @@ export async function cancelKeyOperation(
   if (before?.nonce !== nonce) return undefined;
   // Later releases of HashiCorp Vault require the nonce; other servers ignore it.
   const options = omitUndefined({ timeout });
-  const reply = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
+  const response = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
     rethrowUnlessQuorateError(error);
     return undefined;
   });
   const after = await fetchKeyOperationStatus(session, path, timeout);
   if (after?.nonce !== nonce) return before;
-  if (reply !== undefined && reply.status >= 300) throw toResponseError(session.peer.name, `DELETE ${path}`, reply);
+  if (response !== undefined && response.status >= 300)
+    throw toResponseError(session.peer.name, `DELETE ${path}`, response);
   throw new QuorateError(
     'server-error',
     `${session.peer.name} still reports the cancelled key operation as in progress`,

@@ -45,17 +45,17 @@ const WRONG_SHARES_ERRORS = [
   'root generation aborted',
 ];
 
-export function parseKeyOperationStatus(reply: VaultResponse): KeyOperationStatus {
-  const it = getResponseData(reply);
+export function parseKeyOperationStatus(response: VaultResponse): KeyOperationStatus {
+  const data = getResponseData(response);
   return {
-    started: it['started'] === true,
-    nonce: toText(it['nonce']),
-    shares: toInteger(it['n']),
-    threshold: toInteger(it['t']),
-    progress: toInteger(it['progress']),
+    started: data['started'] === true,
+    nonce: toText(data['nonce']),
+    shares: toInteger(data['n']),
+    threshold: toInteger(data['t']),
+    progress: toInteger(data['progress']),
     // A verification requires the new threshold.
-    required: toInteger(it['required'] ?? it['t']),
-    verificationNonce: toText(it['verification_nonce']),
+    required: toInteger(data['required'] ?? data['t']),
+    verificationNonce: toText(data['verification_nonce']),
   };
 }
 
@@ -69,10 +69,10 @@ export async function fetchKeyOperationStatus(
   path: string,
   timeout?: number,
 ): Promise<KeyOperationStatus | undefined> {
-  const reply = await session.request('GET', path, undefined, omitUndefined({ timeout }));
-  if (reply.status === 400 && hasErrorText(reply, NO_OPERATION_ERRORS)) return undefined;
-  if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
-  const status = parseKeyOperationStatus(reply);
+  const response = await session.request('GET', path, undefined, omitUndefined({ timeout }));
+  if (response.status === 400 && hasErrorText(response, NO_OPERATION_ERRORS)) return undefined;
+  if (response.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, response);
+  const status = parseKeyOperationStatus(response);
   return status.started ? status : undefined;
 }
 
@@ -99,8 +99,8 @@ export async function requestKeyOperationStart(
 }
 
 /** Reports whether a start failed because another operation is in progress (Vault: `rekey already in progress`). */
-export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
-  return reply.status === 400 && hasErrorText(reply, ['already in progress']);
+export function isKeyOperationAlreadyInProgress(response: VaultResponse): boolean {
+  return response.status === 400 && hasErrorText(response, ['already in progress']);
 }
 
 /**
@@ -108,40 +108,40 @@ export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
  * @throws QuorateError `denied` for a 403, in which case the share was not counted; `AutoUnsealError` if the seal
  * failed, in which case the operation had no effect.
  */
-export function parseShareResponse(peer: string, reply: VaultResponse): ShareSubmissionResponse {
-  const { status } = reply;
+export function parseShareResponse(peer: string, response: VaultResponse): ShareSubmissionResponse {
+  const { status } = response;
   if (status === 200) {
-    const it = getResponseData(reply);
-    return it['complete'] === true
-      ? { kind: 'complete', made: parseOperationResult(it) }
-      : { kind: 'counted', progress: toInteger(it['progress']) };
+    const data = getResponseData(response);
+    return data['complete'] === true
+      ? { kind: 'complete', made: parseOperationResult(data) }
+      : { kind: 'counted', progress: toInteger(data['progress']) };
   }
-  if (status === 403) throw toResponseError(peer, 'the share submission', reply);
-  const sealFailure = findAutoUnsealError(peer, reply);
+  if (status === 403) throw toResponseError(peer, 'the share submission', response);
+  const sealFailure = findAutoUnsealError(peer, response);
   if (sealFailure !== undefined) throw sealFailure;
   // OpenBao and Vault both use 400 and 500 for client errors.
   if (status === 400 || status === 500) {
-    if (hasErrorText(reply, ['already been provided'])) return { kind: 'again' };
-    if (hasErrorText(reply, ['verification must be performed'])) return { kind: 'ended' };
-    if (hasErrorText(reply, NO_OPERATION_ERRORS) || hasErrorText(reply, ['incorrect nonce supplied']))
+    if (hasErrorText(response, ['already been provided'])) return { kind: 'again' };
+    if (hasErrorText(response, ['verification must be performed'])) return { kind: 'ended' };
+    if (hasErrorText(response, NO_OPERATION_ERRORS) || hasErrorText(response, ['incorrect nonce supplied']))
       return { kind: 'gone' };
-    if (hasErrorText(reply, WRONG_SHARES_ERRORS)) return { kind: 'wrong set' };
+    if (hasErrorText(response, WRONG_SHARES_ERRORS)) return { kind: 'wrong set' };
   }
   return {
     kind: 'unclear',
     code: status === 503 ? 'sealed' : 'server-error',
-    why: `status ${status}${formatServerErrors(reply)}`,
+    why: `status ${status}${formatServerErrors(response)}`,
   };
 }
 
-function parseOperationResult(it: Readonly<Record<string, unknown>>): QuorumOperationResult {
-  const encoded = toText(it['encoded_token']) || toText(it['encoded_root_token']);
+function parseOperationResult(data: Readonly<Record<string, unknown>>): QuorumOperationResult {
+  const encoded = toText(data['encoded_token']) || toText(data['encoded_root_token']);
   if (encoded !== '') return { encoded };
   return {
     issued: {
-      shares: toTextList(it['keys_base64']),
-      fingerprints: toTextList(it['pgp_fingerprints']).map((one) => one.toLowerCase()),
-      verificationNonce: toText(it['verification_nonce']),
+      shares: toTextList(data['keys_base64']),
+      fingerprints: toTextList(data['pgp_fingerprints']).map((one) => one.toLowerCase()),
+      verificationNonce: toText(data['verification_nonce']),
     },
   };
 }
@@ -150,8 +150,8 @@ function formatServerErrors({ errors }: VaultResponse): string {
   return errors.length === 0 ? '' : `: ${errors.join('; ')}`;
 }
 
-function hasErrorText(reply: VaultResponse, parts: readonly string[]): boolean {
-  return reply.errors.some((line) => parts.some((part) => line.toLowerCase().includes(part)));
+function hasErrorText(response: VaultResponse, parts: readonly string[]): boolean {
+  return response.errors.some((line) => parts.some((part) => line.toLowerCase().includes(part)));
 }
 
 function toInteger(value: unknown): number {

@@ -46,8 +46,8 @@ export function throwKeyOperationNotInProgress({ peer }: QuorumOperation): never
 }
 
 /** @throws QuorateError `ceremony-interrupted`: the custodians stopped submitting shares. */
-export function throwTooFewShares({ name }: ShareSet, missing: string, what: string): never {
-  throw new QuorateError('ceremony-interrupted', `${missing} of ${name} must be submitted, but ${what}`, {
+export function throwTooFewShares({ name }: ShareSet, missing: string, reason: string): never {
+  throw new QuorateError('ceremony-interrupted', `${missing} of ${name} must be submitted, but ${reason}`, {
     hint: 'Resume the ceremony when enough custodians are present.',
   });
 }
@@ -59,6 +59,6 @@ export function createWrongSharesError(peers: string): QuorateError {
   });
 }
 
-export function formatShareProgress(given: number, needed: number): string {
-  return `${given}/${needed}`;
+export function formatShareProgress(submitted: number, needed: number): string {
+  return `${submitted}/${needed}`;
 }

@@ -14,23 +14,25 @@ export type KeyOperationPurpose = 'rotation' | 'drill' | 'root-token';
  */
 export async function recordKeyOperationStart<T>(
   run: Pick<CeremonyContext, 'record'>,
-  use: KeyOperationPurpose,
+  purpose: KeyOperationPurpose,
   start: () => Promise<T>,
 ): Promise<T> {
-  await run.record({ event: 'operation.starting', operation: use });
+  await run.record({ event: 'operation.starting', operation: purpose });
   try {
     return await start();
   } catch (error) {
-    if (isQuorateError(error, 'ceremony-locked')) await run.record({ event: 'operation.not-started', operation: use });
+    if (isQuorateError(error, 'ceremony-locked'))
+      await run.record({ event: 'operation.not-started', operation: purpose });
     throw error;
   }
 }
 
 /** Returns the nonce if `event` records this ceremony starting an operation. Share events may hold another's nonce. */
-export function getStartedKeyOperationNonce(event: RecordLine, use: KeyOperationPurpose): string | undefined {
+export function getStartedKeyOperationNonce(event: RecordLine, purpose: KeyOperationPurpose): string | undefined {
   if (event.event !== 'request') return undefined;
-  const { for: what, nonce, started } = event.actual;
-  const isStart = use === 'root-token' ? event.request.endsWith('/attempt') && started === true : what === use;
+  const { for: recordedPurpose, nonce, started } = event.actual;
+  const isStart =
+    purpose === 'root-token' ? event.request.endsWith('/attempt') && started === true : recordedPurpose === purpose;
   return isStart && typeof nonce === 'string' && nonce !== '' ? nonce : undefined;
 }
 
@@ -40,16 +42,18 @@ export function wasKeyOperationStartedByCeremony(
   nonce: string,
   progress: number,
 ): boolean {
-  return (['rotation', 'drill', 'root-token'] as const).some((use) => {
-    if (events.some((event) => getStartedKeyOperationNonce(event, use) === nonce)) return true;
+  return (['rotation', 'drill', 'root-token'] as const).some((purpose) => {
+    if (events.some((event) => getStartedKeyOperationNonce(event, purpose) === nonce)) return true;
     // Interrupted between the start and its record line: such an operation has received no shares yet.
-    const begun = events.findLastIndex((event) => event.event === 'operation.starting' && event.operation === use);
-    const known = events.findLastIndex(
-      (event) =>
-        getStartedKeyOperationNonce(event, use) !== undefined ||
-        (event.event === 'operation.not-started' && event.operation === use),
+    const startingIndex = events.findLastIndex(
+      (event) => event.event === 'operation.starting' && event.operation === purpose,
     );
-    return begun > known && progress === 0;
+    const resolvedIndex = events.findLastIndex(
+      (event) =>
+        getStartedKeyOperationNonce(event, purpose) !== undefined ||
+        (event.event === 'operation.not-started' && event.operation === purpose),
+    );
+    return startingIndex > resolvedIndex && progress === 0;
   });
 }
 
@@ -63,8 +67,8 @@ export function listAcceptedShares(
     events.flatMap((one) => {
       if (one.event !== 'share.accepted' || one.nonce !== nonce || one.peer !== peer) return [];
       const { who: holder, fingerprint, generation = 0 } = one;
-      const known = fingerprint === undefined ? {} : { fingerprint: fingerprint.slice('sha256:'.length) };
-      return [[one.x, { generation, ...known, ...omitUndefined({ holder }) }]];
+      const fingerprintField = fingerprint === undefined ? {} : { fingerprint: fingerprint.slice('sha256:'.length) };
+      return [[one.x, { generation, ...fingerprintField, ...omitUndefined({ holder }) }]];
     }),
   );
 }

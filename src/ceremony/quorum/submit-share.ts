@@ -5,27 +5,27 @@ import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress 
 /**
  * Submits one share and records the outcome. After a lost response, resubmits it only if the operation's progress
  * proves that it was not counted.
- * @param decides true if this share may commit the operation; an unknown outcome is then left to the caller.
- * @returns `unclear` if the share was not counted or, with `decides`, if its outcome is unknown.
+ * @param mayCommit true if this share may commit the operation; an unknown outcome is then left to the caller.
+ * @returns `unclear` if the share was not counted or, with `mayCommit`, if its outcome is unknown.
  * @throws QuorateError as the operation does.
  */
 export async function submitShare(
   run: CeremonyContext,
   operation: QuorumOperation,
   before: ShareSubmissionProgress,
-  given: SubmittedShare,
-  decides = false,
+  submitted: SubmittedShare,
+  mayCommit = false,
 ): Promise<ShareSubmissionResponse> {
-  const answer = await submitAndResolve(run, operation, before, given, decides);
+  const response = await submitAndResolve(run, operation, before, submitted, mayCommit);
   const { peer } = operation;
-  if (answer.kind === 'wrong set') {
+  if (response.kind === 'wrong set') {
     await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
-  } else if (answer.kind === 'unclear' && !decides) {
-    await run.record({ event: 'share.refused', who: given.admission.holder, reason: answer.code, peer });
+  } else if (response.kind === 'unclear' && !mayCommit) {
+    await run.record({ event: 'share.refused', who: submitted.admission.holder, reason: response.code, peer });
   } else {
-    await recordAccepted(run, operation, before, given, answer);
+    await recordAccepted(run, operation, before, submitted, response);
   }
-  return answer;
+  return response;
 }
 
 async function submitAndResolve(
@@ -33,25 +33,25 @@ async function submitAndResolve(
   operation: QuorumOperation,
   { nonce, progress, required }: ShareSubmissionProgress,
   { share }: SubmittedShare,
-  decides: boolean,
+  mayCommit: boolean,
 ): Promise<ShareSubmissionResponse> {
-  for (let again = false; ; again = true) {
+  for (let isRetry = false; ; isRetry = true) {
     if (!operation.knowsShares) await run.record({ event: 'share.offered', x: share.x, nonce });
-    const answer = await operation.give(share, nonce);
-    if (answer.kind !== 'unclear') return answer;
-    await recordUnknownRequestOutcome(run, operation, answer);
-    if (decides) return answer;
+    const response = await operation.give(share, nonce);
+    if (response.kind !== 'unclear') return response;
+    await recordUnknownRequestOutcome(run, operation, response);
+    if (mayCommit) return response;
     const after = await operation.status();
     if (after.state === 'complete') return { kind: 'complete', made: {} };
     if (after.state === 'opening') {
-      return { kind: 'opening', isSure: false, ...(answer.code === 'server-error' ? { why: answer.why } : {}) };
+      return { kind: 'opening', isSure: false, ...(response.code === 'server-error' ? { why: response.why } : {}) };
     }
     if (after.state === 'gone' || (nonce !== '' && after.nonce !== nonce)) return { kind: 'gone' };
     if (after.progress > progress) return { kind: 'counted', progress: after.progress, nonce: after.nonce };
     // The last share of an invalid set resets the progress to 0.
     if (after.progress < progress) return { kind: 'wrong set' };
     // Not counted so far. If it is counted before the retry, the server reports a duplicate.
-    if (again || !operation.knowsShares || required === 1) return answer;
+    if (isRetry || !operation.knowsShares || required === 1) return response;
   }
 }
 
@@ -70,12 +70,12 @@ async function recordAccepted(
   { peer, request }: QuorumOperation,
   before: ShareSubmissionProgress,
   { share: { x }, admission: { holder, fingerprint, generation } }: SubmittedShare,
-  answer: ShareSubmissionResponse,
+  response: ShareSubmissionResponse,
 ): Promise<void> {
-  const actual = describeAcceptedShare(before, answer);
+  const actual = describeAcceptedShare(before, response);
   if (actual === undefined) return;
   const progress = before.progress + 1;
-  const nonce = (answer.kind === 'counted' ? answer.nonce : undefined) ?? before.nonce;
+  const nonce = (response.kind === 'counted' ? response.nonce : undefined) ?? before.nonce;
   await run.record({
     event: 'share.accepted',
     x,
@@ -93,10 +93,10 @@ async function recordAccepted(
 /** Returns the facts to record for an accepted share, or undefined for any other response. */
 function describeAcceptedShare(
   { progress }: ShareSubmissionProgress,
-  answer: ShareSubmissionResponse,
+  response: ShareSubmissionResponse,
 ): Record<string, number | boolean> | undefined {
-  if (answer.kind === 'counted') return { progress: answer.progress };
-  if (answer.kind === 'again') return { progress };
-  if (answer.kind === 'complete') return { complete: true };
-  return answer.kind === 'opening' && answer.isSure ? { opening: true } : undefined;
+  if (response.kind === 'counted') return { progress: response.progress };
+  if (response.kind === 'again') return { progress };
+  if (response.kind === 'complete') return { complete: true };
+  return response.kind === 'opening' && response.isSure ? { opening: true } : undefined;
 }

@@ -283,8 +283,8 @@ const lineSchemaCache = new Map<string, v.GenericSchema<RecordLine>>();
 /** Returns the valibot schema of a whole line (envelope and event) for an event name. Schemas are cached. */
 export function getRecordLineSchema(name: string): v.GenericSchema<RecordLine> | undefined {
   if (!Object.hasOwn(EVENTS, name)) return undefined;
-  const known = lineSchemaCache.get(name);
-  if (known !== undefined) return known;
+  const cached = lineSchemaCache.get(name);
+  if (cached !== undefined) return cached;
   const schema = v.strictObject({ ...ENVELOPE, event: v.literal(name), ...EVENTS[name as RecordEventName].entries });
   // The compiler cannot infer that the entries belong to the event `name`.
   const typed = schema as unknown as v.GenericSchema<RecordLine>;

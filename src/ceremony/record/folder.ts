@@ -26,10 +26,10 @@ export interface RecordLocation {
  * @throws QuorateError `file-missing`.
  */
 export async function locateRecord(path: string): Promise<RecordLocation> {
-  const found = await stat(path).catch((error: unknown) => {
+  const stats = await stat(path).catch((error: unknown) => {
     throw toFileError(path, error);
   });
-  if (!found.isDirectory()) return { folder: dirname(path), record: path };
+  if (!stats.isDirectory()) return { folder: dirname(path), record: path };
   return { folder: path, record: join(path, RECORD_FILE) };
 }
 

@@ -16,10 +16,12 @@ export const VALID_SHARE_SET_CHECK = 'live-set';
 export function listIssuedShareSets(lines: readonly RecordLine[]): readonly IssuedShareSet[] {
   const folders = [...new Set(filterRecordLines(lines, 'share.issued').map(getShareFolder))];
   const last = lines.findLastIndex(({ event }) => event === 'share.issued');
-  const live = findRecordedChecks(lines.slice(last), VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok)?.facts?.['set'];
+  const validSet = findRecordedChecks(lines.slice(last), VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok)?.facts?.[
+    'set'
+  ];
   const complete = lines.at(-1)?.event === 'ceremony.closed';
-  const newest = live === 'old' ? 'void' : live === 'new' || complete ? 'valid' : 'pending';
-  return folders.map((folder, index) => ({ folder, state: index < folders.length - 1 ? 'void' : newest }));
+  const newestState = validSet === 'old' ? 'void' : validSet === 'new' || complete ? 'valid' : 'pending';
+  return folders.map((folder, index) => ({ folder, state: index < folders.length - 1 ? 'void' : newestState }));
 }
 
 /** Returns the `issued` field of a ceremony's outcome, or an empty object if no shares were issued. */
@@ -29,7 +31,7 @@ export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly 
 }
 
 /** Returns the folder of the share set that an event belongs to: the last set issued before line `seq`. */
-export function findShareFolderForLine(lines: readonly RecordLine[], seq: number): string | undefined {
+export function findShareFolderAtSeq(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)
     .map(getShareFolder)

@@ -82,11 +82,11 @@ export function upgradeLegacyLine(line: RecordLine): RecordLine {
     return { ...line, purpose: 'snapshot' };
   }
   if (line.event !== 'note') return line;
-  for (const [pattern, make] of LEGACY_NOTE_PATTERNS) {
+  for (const [pattern, createEvent] of LEGACY_NOTE_PATTERNS) {
     const match = pattern.exec(line.text);
     if (match === null) continue;
     const { text: _, ...envelope } = line;
-    return { ...envelope, ...make(match.groups ?? {}) };
+    return { ...envelope, ...createEvent(match.groups ?? {}) };
   }
   return line;
 }

@@ -71,10 +71,10 @@ async function writeOnce(path: string, text: string, title?: string): Promise<vo
     await writeNewFile(path, bytes);
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
-    const there = await readFileWithLimit(path, MAX_OUTPUT_BYTES);
-    const cut = bytes.subarray(0, there.length).equals(there);
-    if (!cut && (title === undefined || !Buffer.from(there).toString().startsWith(title))) throw error;
-    if (!cut || there.length < bytes.length) await replaceFile(path, bytes);
+    const existing = await readFileWithLimit(path, MAX_OUTPUT_BYTES);
+    const isPrefix = bytes.subarray(0, existing.length).equals(existing);
+    if (!isPrefix && (title === undefined || !Buffer.from(existing).toString().startsWith(title))) throw error;
+    if (!isPrefix || existing.length < bytes.length) await replaceFile(path, bytes);
   }
 }
 
@@ -90,11 +90,11 @@ export function parseChecksums(text: string): ParsedChecksums {
     return { ok: false, line: lines.length + 1, message: 'the last line does not end with a newline' };
   for (const [index, line] of lines.entries()) {
     const [, hex, name] = /^([0-9a-f]{64}) [ *](.+)$/.exec(line) ?? [];
-    const at = { ok: false, line: index + 1 } as const;
-    if (hex === undefined || name === undefined) return { ...at, message: 'expected a digest and a file name' };
+    const failure = { ok: false, line: index + 1 } as const;
+    if (hex === undefined || name === undefined) return { ...failure, message: 'expected a digest and a file name' };
     if (!isSafeRelativePath(name))
-      return { ...at, message: "the file name is not a valid path inside the record's folder" };
-    if (sums.has(name)) return { ...at, message: 'duplicate file name' };
+      return { ...failure, message: "the file name is not a valid path inside the record's folder" };
+    if (sums.has(name)) return { ...failure, message: 'duplicate file name' };
     sums.set(name, `sha256:${hex}`);
   }
   return { ok: true, sums };
@@ -197,10 +197,10 @@ function hasAuditHmacs(lines: readonly RecordLine[]): boolean {
 function renderIssuedShares(lines: readonly RecordLine[]): string {
   const sets = listIssuedShareSets(lines);
   if (sets.length === 0) return '';
-  const words = {
+  const descriptions = {
     valid: 'has the valid shares, one file a custodian. Each takes theirs: nothing else holds them.',
     void: 'is void: the ceremony started anew after these shares were issued. They open nothing.',
     pending: 'has shares of which this record does not say whether they are valid.',
   };
-  return `\nThe shares that were issued:\n\n${sets.map(({ folder, state }) => `    ${folder}/ ${words[state]}\n`).join('')}`;
+  return `\nThe shares that were issued:\n\n${sets.map(({ folder, state }) => `    ${folder}/ ${descriptions[state]}\n`).join('')}`;
 }

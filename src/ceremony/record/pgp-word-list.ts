@@ -72,10 +72,10 @@ export function digestToPgpWords(digest: string): readonly string[] {
  * Reports whether user input, as hexadecimal digits or words in any case and spacing, matches all of `digest`. A
  * partial digest does not match.
  */
-export function matchesDigestAsHexOrWords(said: string, digest: string): boolean {
-  const plain = said.trim().toLowerCase();
+export function matchesDigestAsHexOrWords(input: string, digest: string): boolean {
+  const normalised = input.trim().toLowerCase();
   const hex = DIGEST.exec(digest)?.[1];
-  if (hex === undefined || plain === '') return false;
-  if (plain.replaceAll(/\s/g, '').replace(/^sha256:/, '') === hex) return true;
-  return plain.split(/[\s,-]+/).join(' ') === digestToPgpWords(digest).join(' ').toLowerCase();
+  if (hex === undefined || normalised === '') return false;
+  if (normalised.replaceAll(/\s/g, '').replace(/^sha256:/, '') === hex) return true;
+  return normalised.split(/[\s,-]+/).join(' ') === digestToPgpWords(digest).join(' ').toLowerCase();
 }

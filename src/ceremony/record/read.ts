@@ -54,66 +54,66 @@ export async function readValidRecord(path: string): Promise<ParsedRecord> {
 }
 
 /** Builds the error for an invalid record, with its first 50 problems. */
-export function createInvalidRecordError(path: string, faults: readonly RecordProblem[]): QuorateError {
-  const count = formatCount(faults.length, 'problem', 'problems');
+export function createInvalidRecordError(path: string, problems: readonly RecordProblem[]): QuorateError {
+  const count = formatCount(problems.length, 'problem', 'problems');
   return new QuorateError('record-invalid', `${path} is not a valid ceremony record: ${count}`, {
     hint: 'The file was modified, or was not written by quorate. Compare it with another copy.',
-    faults: faults.slice(0, 50).map(({ line, message }) => ({ line, message })),
+    faults: problems.slice(0, 50).map(({ line, message }) => ({ line, message })),
   });
 }
 
 /** Checks form, schema, canonical form, numbering, chain, mode and order of every line of a record's bytes. */
 export function validateRecord(bytes: Uint8Array): ParsedRecord {
-  const checker = new RecordValidator();
+  const validator = new RecordValidator();
   let start = 0;
   for (let end = bytes.indexOf(0x0a); end !== -1; end = bytes.indexOf(0x0a, start)) {
-    checker.take(bytes.subarray(start, end));
+    validator.take(bytes.subarray(start, end));
     start = end + 1;
   }
-  return checker.finish(bytes, bytes.length - start);
+  return validator.finish(bytes, bytes.length - start);
 }
 
 class RecordValidator {
   readonly #lines: RecordLine[] = [];
-  readonly #faults: RecordProblem[] = [];
+  readonly #problems: RecordProblem[] = [];
   readonly #notes: { line: number; message: string }[] = [];
   readonly #decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-  #number = 0;
+  #lineNumber = 0;
   /** Offset of `seq` from the line number. It is reported once when it changes, not for every following line. */
-  #shift = 0;
+  #seqOffset = 0;
   #head = FIRST_LINE_PREVIOUS_HASH;
   #mode: 'REHEARSAL' | undefined;
   #time = '';
   /** The previous line; undefined if that line could not be parsed. */
-  #before: RecordLine | undefined;
+  #previous: RecordLine | undefined;
 
   take(bytes: Uint8Array): void {
-    this.#number += 1;
+    this.#lineNumber += 1;
     const line = this.#parse(bytes);
     if (line !== undefined) {
-      this.#place(line);
+      this.#checkPosition(line);
       this.#lines.push(line);
     }
-    this.#before = line;
+    this.#previous = line;
     this.#head = sha256(bytes);
   }
 
   finish(bytes: Uint8Array, torn: number): ParsedRecord {
     if (torn > 0) {
-      this.#number += 1;
-      this.#fault('torn', `the last line is truncated: ${torn} bytes without a newline`);
-    } else if (this.#number === 0) {
-      this.#number = 1;
-      this.#fault('order', 'the record contains no events');
+      this.#lineNumber += 1;
+      this.#addProblem('torn', `the last line is truncated: ${torn} bytes without a newline`);
+    } else if (this.#lineNumber === 0) {
+      this.#lineNumber = 1;
+      this.#addProblem('order', 'the record contains no events');
     }
     return {
       bytes,
       lines: this.#lines,
-      faults: this.#faults,
+      faults: this.#problems,
       notes: this.#notes,
       head: this.#head,
       mode: this.#mode,
-      closed: torn === 0 && this.#before?.event === 'ceremony.closed',
+      closed: torn === 0 && this.#previous?.event === 'ceremony.closed',
       torn,
     };
   }
@@ -125,65 +125,68 @@ class RecordValidator {
       text = this.#decoder.decode(bytes);
       value = JSON.parse(text);
     } catch {
-      this.#fault('form', 'not valid UTF-8 JSON');
+      this.#addProblem('form', 'not valid UTF-8 JSON');
       return undefined;
     }
     const checked = validateRecordLine(value);
     if (!checked.ok) {
-      for (const message of checked.faults) this.#fault('schema', message);
+      for (const message of checked.faults) this.#addProblem('schema', message);
       // An invalid line may still have a usable `seq` and `prev`.
-      if (isRecord(value)) this.#envelope(value['seq'], value['prev']);
+      if (isRecord(value)) this.#checkEnvelope(value['seq'], value['prev']);
       return undefined;
     }
     // Compare the schema's output, not its input, so that any key that the schema skipped is detected.
-    if (canonicalJson(checked.line) !== text) this.#fault('canonical', 'not in canonical form (RFC 8785)');
+    if (canonicalJson(checked.line) !== text) this.#addProblem('canonical', 'not in canonical form (RFC 8785)');
     return checked.line;
   }
 
-  #envelope(seq: unknown, prev: unknown): void {
-    const shift = typeof seq === 'number' ? seq - this.#number : NaN;
-    if (shift !== 0 && shift !== this.#shift) {
-      this.#fault(
+  #checkEnvelope(seq: unknown, prev: unknown): void {
+    const seqOffset = typeof seq === 'number' ? seq - this.#lineNumber : NaN;
+    if (seqOffset !== 0 && seqOffset !== this.#seqOffset) {
+      this.#addProblem(
         'sequence',
-        `the sequence number (seq) should be ${this.#number}: lines were removed, added or moved`,
+        `the sequence number (seq) should be ${this.#lineNumber}: lines were removed, added or moved`,
       );
     }
-    this.#shift = shift;
+    this.#seqOffset = seqOffset;
     if (prev !== this.#head)
-      this.#fault('chain', 'prev is not the SHA-256 of the previous line: the hash chain is broken');
+      this.#addProblem('chain', 'prev is not the SHA-256 of the previous line: the hash chain is broken');
   }
 
-  #place(line: RecordLine): void {
-    this.#envelope(line.seq, line.prev);
-    if (this.#number === 1) this.#mode = line.mode;
+  #checkPosition(line: RecordLine): void {
+    this.#checkEnvelope(line.seq, line.prev);
+    if (this.#lineNumber === 1) this.#mode = line.mode;
     else if (line.mode !== this.#mode)
-      this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
+      this.#addProblem('mode', 'the record mixes events of a rehearsal and a real ceremony');
     // The order cannot be checked after an unreadable line.
-    const known = this.#number === 1 || this.#before !== undefined;
-    const order = known ? findEventOrderProblem(line.event, this.#before) : undefined;
-    if (order !== undefined) this.#fault('order', order);
+    const canCheckOrder = this.#lineNumber === 1 || this.#previous !== undefined;
+    const orderProblem = canCheckOrder ? findEventOrderProblem(line.event, this.#previous) : undefined;
+    if (orderProblem !== undefined) this.#addProblem('order', orderProblem);
     if (line.time < this.#time) {
       this.#notes.push({
-        line: this.#number,
+        line: this.#lineNumber,
         message: "this event's timestamp is earlier than the previous event's: the clock went back",
       });
     }
     this.#time = line.time;
   }
 
-  #fault(kind: RecordProblem['kind'], message: string): void {
-    this.#faults.push({ line: this.#number, kind, message });
+  #addProblem(kind: RecordProblem['kind'], message: string): void {
+    this.#problems.push({ line: this.#lineNumber, kind, message });
   }
 }
 
 /**
- * Returns the problem, if any, with `event` following `before` (undefined at the start). A record opens exactly once,
+ * Returns the problem, if any, with `event` following `previous` (undefined at the start). A record opens exactly once,
  * in its first line, and no event follows its closing.
  */
-export function findEventOrderProblem(event: RecordLine['event'], before: RecordLine | undefined): string | undefined {
-  if (before === undefined) {
+export function findEventOrderProblem(
+  event: RecordLine['event'],
+  previous: RecordLine | undefined,
+): string | undefined {
+  if (previous === undefined) {
     return event === 'ceremony.opened' ? undefined : 'the first event must be ceremony.opened';
   }
   if (event === 'ceremony.opened') return 'duplicate ceremony.opened event';
-  return before.event === 'ceremony.closed' ? 'unexpected event after ceremony.closed' : undefined;
+  return previous.event === 'ceremony.closed' ? 'unexpected event after ceremony.closed' : undefined;
 }

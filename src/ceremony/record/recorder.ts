@@ -61,8 +61,8 @@ export async function reopenRecord(path: string, options: RecorderOptions = {}):
   });
   try {
     const record = validateRecord(await handle.readFile());
-    const faults = record.faults.filter(({ kind }) => kind !== 'torn');
-    if (faults.length > 0 || record.lines.length === 0) throw createInvalidRecordError(path, record.faults);
+    const problems = record.faults.filter(({ kind }) => kind !== 'torn');
+    if (problems.length > 0 || record.lines.length === 0) throw createInvalidRecordError(path, record.faults);
     const size = record.bytes.length - record.torn;
     if (record.torn > 0) {
       await handle.truncate(size);
@@ -149,11 +149,11 @@ class FileRecorder implements CeremonyRecorder {
 
   async #append(event: unknown): Promise<RecordLine> {
     if (this.#closed) throw new QuorateError('bug', 'an event was appended to a record that is closed');
-    const text = this.#text(event);
+    const text = this.#serialise(event);
     // Keep the line exactly as a reader of the file would parse it.
     const line = JSON.parse(text) as RecordLine;
-    const order = findEventOrderProblem(line.event, this.#lines.at(-1));
-    if (order !== undefined) throw new QuorateError('bug', `an event is out of order: ${order}`);
+    const orderProblem = findEventOrderProblem(line.event, this.#lines.at(-1));
+    if (orderProblem !== undefined) throw new QuorateError('bug', `an event is out of order: ${orderProblem}`);
     const bytes = Buffer.from(`${text}\n`);
     try {
       await this.#write(bytes);
@@ -168,12 +168,12 @@ class FileRecorder implements CeremonyRecorder {
     return line;
   }
 
-  #text(event: unknown): string {
+  #serialise(event: unknown): string {
     if (!isRecord(event)) throw invalidEventError(['the event is not an object']);
-    const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
-    if (taken.length > 0)
+    const reserved = ENVELOPE.filter((name) => Object.hasOwn(event, name));
+    if (reserved.length > 0)
       throw invalidEventError(
-        taken.map((name) => `the field ${name} is set automatically and must not be part of the event`),
+        reserved.map((name) => `the field ${name} is set automatically and must not be part of the event`),
       );
     const value = {
       ...truncateDescriptions(event),
@@ -198,10 +198,10 @@ class FileRecorder implements CeremonyRecorder {
         hint: 'Stop the other quorate process that is running this ceremony, then resume.',
       });
     }
-    let done = 0;
-    while (done < bytes.length) {
-      const { bytesWritten } = await this.#handle.write(bytes, done, bytes.length - done, this.#size + done);
-      done += bytesWritten;
+    let offset = 0;
+    while (offset < bytes.length) {
+      const { bytesWritten } = await this.#handle.write(bytes, offset, bytes.length - offset, this.#size + offset);
+      offset += bytesWritten;
     }
     await this.#handle.sync();
   }
@@ -224,9 +224,9 @@ function truncateDescriptions(event: Readonly<Record<string, unknown>>): Record<
   );
 }
 
-function invalidEventError(faults: readonly string[]): QuorateError {
-  return new QuorateError('record-invalid', `cannot write the event to the record: ${faults.join('; ')}`, {
+function invalidEventError(problems: readonly string[]): QuorateError {
+  return new QuorateError('record-invalid', `cannot write the event to the record: ${problems.join('; ')}`, {
     hint: 'Nothing was written. Records cannot contain shares, tokens, PINs or unknown fields.',
-    faults: faults.map((message) => ({ message })),
+    faults: problems.map((message) => ({ message })),
   });
 }

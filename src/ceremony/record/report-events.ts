@@ -77,7 +77,7 @@ function formatEventTitle(line: RecordLine): string {
 
 function fieldEntries(name: string, value: unknown): readonly (readonly [string, HtmlContent])[] {
   if (name === 'fields' && typeof value === 'object' && value !== null && !Array.isArray(value)) {
-    return Object.entries(value).map(([field, said]) => [field, String(said)] as const);
+    return Object.entries(value).map(([field, answer]) => [field, String(answer)] as const);
   }
   return [[formatFieldLabel(name), renderFieldValue(value)]];
 }

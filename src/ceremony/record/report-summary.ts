@@ -52,27 +52,29 @@ function describePeople(lines: readonly RecordLine[]): string {
     ...new Set(events.flatMap(({ who }) => who ?? [])),
   ];
   const accepted = filterRecordLines(lines, 'share.accepted');
-  const givers = [
+  const submitters = [
     ...namesIn(accepted),
     ...(accepted.some(({ who }) => who === undefined) ? ['unnamed custodians'] : []),
   ];
-  const receivers = namesIn(filterRecordLines(lines, 'share.issued')).filter((name) => name !== ROOT_TOKEN_HOLDER_NAME);
-  const others = withRole('custodian').filter((name) => !givers.includes(name) && !receivers.includes(name));
+  const recipients = namesIn(filterRecordLines(lines, 'share.issued')).filter(
+    (name) => name !== ROOT_TOKEN_HOLDER_NAME,
+  );
+  const others = withRole('custodian').filter((name) => !submitters.includes(name) && !recipients.includes(name));
   const administrators = withRole('administrator');
   const clauses = [
     administrators.length === 0 ? 'The record does not name who ran it' : `It was run by ${joinNames(administrators)}`,
-    ...formatClause(givers, (names) => `${names} gave ${accepted.length === 1 ? 'a share' : 'shares'}`),
+    ...formatClause(submitters, (names) => `${names} gave ${accepted.length === 1 ? 'a share' : 'shares'}`),
     ...formatClause(
-      receivers,
-      (names) => `${receivers.length === 1 ? 'a new share was' : 'new shares were'} issued to ${names}`,
+      recipients,
+      (names) => `${recipients.length === 1 ? 'a new share was' : 'new shares were'} issued to ${names}`,
     ),
     ...formatClause(
       others,
-      (names, is) => `${names} ${is} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`,
+      (names, verb) => `${names} ${verb} listed as ${others.length === 1 ? 'a custodian' : 'custodians'}`,
     ),
     ...formatClause(
       withRole('witness'),
-      (names, is) => `${names} ${is} listed as ${is === 'is' ? 'a witness' : 'witnesses'}`,
+      (names, verb) => `${names} ${verb} listed as ${verb === 'is' ? 'a witness' : 'witnesses'}`,
     ),
   ];
   return `${clauses.join('; ')}.`;

@@ -1,7 +1,7 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findShareFolderForLine } from './issued-shares.ts';
+import { listIssuedShareSets, findShareFolderAtSeq } from './issued-shares.ts';
 import {
   renderHtmlCode,
   renderDefinitionList,
@@ -13,9 +13,9 @@ import {
 import { digestToPgpWords } from './pgp-word-list.ts';
 
 export function renderParticipantsTable(lines: readonly RecordLine[]): Html | undefined {
-  const named = filterRecordLines(lines, 'participant');
-  const rows = named.map((line) => [safeHtml`<strong>${line.name}</strong>`, line.role, line.affiliation]);
-  const keys = named.map(({ pgp, ssh }) =>
+  const participants = filterRecordLines(lines, 'participant');
+  const rows = participants.map((line) => [safeHtml`<strong>${line.name}</strong>`, line.role, line.affiliation]);
+  const keys = participants.map(({ pgp, ssh }) =>
     renderDefinitionList([
       ['OpenPGP key', renderHtmlCode(pgp)],
       ['SSH key', renderHtmlCode(ssh)],
@@ -52,12 +52,16 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const issued = filterRecordLines(lines, 'share.issued').filter(({ who }) => who !== ROOT_TOKEN_HOLDER_NAME);
   const proved = filterRecordLines(lines, 'share.proved');
   if (issued.length + proved.length === 0) return undefined;
-  const isVoid = new Set(listIssuedShareSets(lines).flatMap(({ folder, state }) => (state === 'void' ? [folder] : [])));
+  const invalidFolders = new Set(
+    listIssuedShareSets(lines).flatMap(({ folder, state }) => (state === 'void' ? [folder] : [])),
+  );
   const unproved = issued.filter((line) => line.who !== undefined && !proved.some(({ who }) => who === line.who));
   const rows = [
     ...proved.map((line) => {
-      const folder = findShareFolderForLine(lines, line.seq) ?? '';
-      const invalid = isVoid.has(folder) ? safeHtml`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
+      const folder = findShareFolderAtSeq(lines, line.seq) ?? '';
+      const invalid = invalidFolders.has(folder)
+        ? safeHtml`<span class="bad">invalid, discarded: ${folder}/</span><br />`
+        : '';
       const name = safeHtml`<strong>${line.who ?? 'not named'}</strong>`;
       return [
         name,

@@ -83,10 +83,10 @@ function renderHeader(lines: readonly RecordLine[]): Html {
 }
 
 function renderExceptions(lines: readonly RecordLine[]): Html {
-  const found = filterRecordLines(lines, 'exception', 'error');
-  const accepted = filterRecordLines(lines, 'check').filter((check) => !check.ok);
-  if (found.length + accepted.length === 0) return safeHtml`<p class="good">None was recorded.</p> `;
-  return safeHtml`${accepted.map(
+  const incidents = filterRecordLines(lines, 'exception', 'error');
+  const failedChecks = filterRecordLines(lines, 'check').filter((check) => !check.ok);
+  if (incidents.length + failedChecks.length === 0) return safeHtml`<p class="good">None was recorded.</p> `;
+  return safeHtml`${failedChecks.map(
     (check) =>
       safeHtml`<div class="exception">
         <strong>Check ${check.code} failed: ${check.finding}</strong> ${renderDefinitionList([
@@ -94,7 +94,7 @@ function renderExceptions(lines: readonly RecordLine[]): Html {
           ['accepted', check.accepted ?? 'no'],
         ])}
       </div> `,
-  )}${found.map((line) =>
+  )}${incidents.map((line) =>
     line.event === 'error'
       ? safeHtml`<div class="exception">
           <strong>Error ${line.code}: ${line.message}</strong> ${renderDefinitionList([
@@ -116,8 +116,8 @@ function renderExceptions(lines: readonly RecordLine[]): Html {
 }
 
 function renderSteps(lines: readonly RecordLine[]): Html | undefined {
-  const told = lines.filter((line) => !EVENTS_WITH_TABLES.has(line.event));
-  if (told.length === 0) return undefined;
+  const events = lines.filter((line) => !EVENTS_WITH_TABLES.has(line.event));
+  if (events.length === 0) return undefined;
   const parts: Html[] = [];
   let items: Html[] = [];
   const flush = (): void => {
@@ -130,7 +130,7 @@ function renderSteps(lines: readonly RecordLine[]): Html | undefined {
     items = [];
   };
   let day = lines[0]?.time.slice(0, 10) ?? '';
-  for (const line of told) {
+  for (const line of events) {
     if (line.time.slice(0, 10) !== day) {
       day = line.time.slice(0, 10);
       items.push(safeHtml`<li><strong>${day}</strong></li> `);
@@ -139,7 +139,7 @@ function renderSteps(lines: readonly RecordLine[]): Html | undefined {
       case 'step.started': {
         flush();
         // An interrupted step is started again later, and only that later attempt counts as done.
-        const next = told.find(
+        const next = events.find(
           (other) =>
             other.seq > line.seq &&
             (other.event === 'step.done' || other.event === 'step.started') &&

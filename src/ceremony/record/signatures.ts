@@ -15,7 +15,7 @@ import { readValidRecord } from './read.ts';
 /** SSH signature namespace for a whole record.jsonl. */
 export const RECORD_SSH_SIGNATURE_NAMESPACE = 'quorate-record';
 /** SSH signature namespace for a statement of dissent, so that its signature can never pass as a record's signature. */
-export const RECORD_DISSENT_SSH_NAMESPACE = 'quorate-dissent';
+export const DISSENT_SIGNATURE_NAMESPACE = 'quorate-dissent';
 
 const DISSENT_STATEMENT = 'I took part in this ceremony and do not agree with its record.';
 
@@ -93,7 +93,7 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
   const file = `${SIGNATURES_FOLDER}/${base}.dissent.json`;
   await assertFileAbsent(join(place.folder, file));
   const bytes = encodeDissent({ statement: DISSENT_STATEMENT, name: person.name, head: record.head, reason: disagree });
-  const signature = await sshKeygen.sign({ key, namespace: RECORD_DISSENT_SSH_NAMESPACE, bytes, signal });
+  const signature = await sshKeygen.sign({ key, namespace: DISSENT_SIGNATURE_NAMESPACE, bytes, signal });
   await writeNewFile(join(place.folder, file), bytes);
   await writeNewFile(join(place.folder, `${SIGNATURES_FOLDER}/${base}.dissent.sig`), signature);
   const earlier = `${SIGNATURES_FOLDER}/${base}.sig`;
@@ -106,7 +106,7 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
 }
 
 /** Parses a statement of dissent; returns undefined if it is invalid. */
-export function parseRecordDissent(bytes: Uint8Array): Dissent | undefined {
+export function parseDissentStatement(bytes: Uint8Array): Dissent | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     const result = v.safeParse(dissentSchema, JSON.parse(text));
@@ -126,16 +126,17 @@ function encodeDissent(statement: Dissent): Uint8Array {
 function findParticipant(people: readonly Participant[], name: string): Participant {
   const exact = people.find((person) => person.name === name);
   const similar = people.filter((person) => toSignatureFileBaseName(person.name) === toSignatureFileBaseName(name));
-  const found = exact ?? (similar.length === 1 ? similar[0] : undefined);
+  const participant = exact ?? (similar.length === 1 ? similar[0] : undefined);
   const hint =
     people.length === 0
       ? 'The record has no participants. Only people who were named in the ceremony script or with --as, or who submitted a share, can sign.'
       : `The participants are ${people.map((person) => person.name).join(', ')}.`;
-  if (found === undefined) throw new QuorateError('usage', 'the record has no participant with that name', { hint });
-  if (toSignatureFileBaseName(found.name) === '' || similar.length > 1) {
-    throw new QuorateError('usage', `cannot derive a unique signature file name for ${found.name}`, { hint });
+  if (participant === undefined)
+    throw new QuorateError('usage', 'the record has no participant with that name', { hint });
+  if (toSignatureFileBaseName(participant.name) === '' || similar.length > 1) {
+    throw new QuorateError('usage', `cannot derive a unique signature file name for ${participant.name}`, { hint });
   }
-  return found;
+  return participant;
 }
 
 /** Fails early, to spare the user a needless passphrase or touch prompt. The later write is still exclusive. */

@@ -19,7 +19,7 @@ const SUBJECTS = {
   'audit-log': 'audit log',
 } as const;
 
-export const createRecordFinding = (
+export const verificationFinding = (
   code: RecordVerificationFinding['code'],
   severity: RecordVerificationFinding['severity'],
   message: string,

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { createRecordFinding, type RecordVerificationFinding } from './verification-finding.ts';
+import { verificationFinding, type RecordVerificationFinding } from './verification-finding.ts';
 import { type Participant, type ParticipantRole, toSignatureFileBaseName } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
-import { RECORD_DISSENT_SSH_NAMESPACE, RECORD_SSH_SIGNATURE_NAMESPACE, parseRecordDissent } from './signatures.ts';
+import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SSH_SIGNATURE_NAMESPACE, parseDissentStatement } from './signatures.ts';
 
 export interface ParticipantSignatureResult {
   readonly name: string;
@@ -53,7 +53,7 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   const results = new Map<string, ParticipantSignatureResult>();
   const names = (await readdir(request.folder).catch(() => [])).sort();
   const add = (severity: RecordVerificationFinding['severity'], text: string): void => {
-    findings.push(createRecordFinding('signatures', severity, text));
+    findings.push(verificationFinding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
     add('unchecked', 'not verified: pass a file of trusted SSH keys with --allowed-signers');
@@ -70,24 +70,24 @@ export async function verifyRecordSignatures(request: SignersRequest): Promise<{
       continue;
     }
     const stem = name.slice(0, -SIGNATURE_SUFFIX.length);
-    const dissents = stem.endsWith(DISSENT_SUFFIX);
-    const owner = dissents ? stem.slice(0, -DISSENT_SUFFIX.length) : stem;
+    const isDissent = stem.endsWith(DISSENT_SUFFIX);
+    const owner = isDissent ? stem.slice(0, -DISSENT_SUFFIX.length) : stem;
     const holders = request.people.filter((person) => toSignatureFileBaseName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
       add('error', `${maskControlCharacters(name)} does not match exactly one participant of the record`);
       continue;
     }
-    const judged = await verifySignatureFile(request, person, stem, dissents);
-    add(verdictToSeverity(judged), `${person.name}: ${judged.text}`);
-    const before = results.get(person.name);
+    const verdict = await verifySignatureFile(request, person, stem, isDissent);
+    add(verdictToSeverity(verdict), `${person.name}: ${verdict.text}`);
+    const previous = results.get(person.name);
     // A dissent overrides the same participant's signature, and an invalid signature does not hide a valid one.
-    if (before === undefined || judged.signature === 'disagrees' || before.signature === 'invalid') {
+    if (previous === undefined || verdict.signature === 'disagrees' || previous.signature === 'invalid') {
       results.set(person.name, {
         name: person.name,
         roles: person.roles,
-        signature: judged.signature,
-        ...omitUndefined({ key: judged.key, reason: judged.reason }),
+        signature: verdict.signature,
+        ...omitUndefined({ key: verdict.key, reason: verdict.reason }),
       });
     }
   }
@@ -109,18 +109,18 @@ async function verifySignatureFile(
   { folder, record, allowedSigners, revokedKeys, sshKeygen, signal }: SignersRequest,
   person: Participant,
   stem: string,
-  dissents: boolean,
+  isDissent: boolean,
 ): Promise<SignatureVerdict> {
   if (allowedSigners === undefined)
     return { signature: 'unchecked', text: `${stem}${SIGNATURE_SUFFIX} exists, but was not checked` };
   const signature = join(folder, `${stem}${SIGNATURE_SUFFIX}`);
-  const bytes = dissents ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
+  const bytes = isDissent ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
   if (bytes === undefined)
     return {
       signature: 'invalid',
       text: "the participant's statement of dissent (.dissent.json) is missing, although its signature exists",
     };
-  const namespace = dissents ? RECORD_DISSENT_SSH_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
+  const namespace = isDissent ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SSH_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
   for (const identity of new Set([person.name, toSignatureFileBaseName(person.name)])) {
@@ -140,22 +140,24 @@ async function verifySignatureFile(
         text: `signed with ${key}, which is not the participant's key in the ceremony record`,
       };
     }
-    if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
-    const statement = parseRecordDissent(bytes);
+    if (!isDissent) return { signature: 'signed', key, text: `signed with ${key}` };
+    const statement = parseDissentStatement(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
       return { signature: 'invalid', key, text: "the participant's signed dissent does not match this record" };
     }
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
   const principals = await sshKeygen.findPrincipals({ allowedSigners, signature, signal });
-  const theirs = principals.some((name) => name === person.name || name === toSignatureFileBaseName(person.name));
-  const whose =
+  const isParticipantKey = principals.some(
+    (name) => name === person.name || name === toSignatureFileBaseName(person.name),
+  );
+  const explanation =
     principals.length === 0
       ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
-      : theirs
+      : isParticipantKey
         ? "it was made with this participant's key, but over content that differs from this record"
         : `the signing key is allowed for ${maskControlCharacters(principals.join(', '))}, not for ${toSignatureFileBaseName(person.name)}, or the signature is for another record`;
-  return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
+  return { signature: 'invalid', text: `the signature is NOT valid: ${explanation}` };
 }
 
 /**

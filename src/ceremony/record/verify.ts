@@ -16,7 +16,7 @@ import {
   hashRecordFile,
   listRecordFiles,
 } from './folder.ts';
-import { createRecordFinding, type RecordVerificationFinding, type RecordFindingJson } from './verification-finding.ts';
+import { verificationFinding, type RecordVerificationFinding, type RecordFindingJson } from './verification-finding.ts';
 import { sha256 } from './line-format.ts';
 import { renderVerifyInstructions, parseChecksums } from './output-checksums.ts';
 import { type Participant, type ParticipantRole, listParticipants, toSignatureFileBaseName } from './participants.ts';
@@ -76,7 +76,8 @@ export interface RecordVerificationOptions {
  */
 export async function verifyRecordFolder(options: RecordVerificationOptions): Promise<RecordVerification> {
   const { place, allowedSigners, revokedKeys } = options;
-  for (const own of [allowedSigners, revokedKeys]) if (own !== undefined) await assertOutsideRecord(place.folder, own);
+  for (const keyFile of [allowedSigners, revokedKeys])
+    if (keyFile !== undefined) await assertOutsideRecord(place.folder, keyFile);
   const record = await readRecord(place.record);
   const people = listParticipants(record.lines);
   const findings = [
@@ -115,17 +116,17 @@ function ceremonyName({ lines }: ParsedRecord): CeremonyName | undefined {
 
 function checkRecordIntegrity(record: ParsedRecord): RecordVerificationFinding[] {
   const findings: RecordVerificationFinding[] = record.faults.map(({ line, message }) =>
-    createRecordFinding('record', 'error', message, line),
+    verificationFinding('record', 'error', message, line),
   );
   const count = record.lines.length.toString();
-  if (findings.length === 0) findings.push(createRecordFinding('record', 'ok', `${count} events, hash chain intact`));
+  if (findings.length === 0) findings.push(verificationFinding('record', 'ok', `${count} events, hash chain intact`));
   if (!record.closed)
-    findings.push(createRecordFinding('record', 'error', 'the ceremony is not closed: events could still be added'));
-  for (const { line, message } of record.notes) findings.push(createRecordFinding('record', 'note', message, line));
+    findings.push(verificationFinding('record', 'error', 'the ceremony is not closed: events could still be added'));
+  for (const { line, message } of record.notes) findings.push(verificationFinding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
     findings.push(
-      createRecordFinding(
+      verificationFinding(
         'record',
         'note',
         formatCount(exceptions, 'recorded exception: review it', 'recorded exceptions: review them'),
@@ -138,9 +139,9 @@ function checkRecordIntegrity(record: ParsedRecord): RecordVerificationFinding[]
 function checkFinalHash(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
   if (head === undefined) return [];
   return matchesDigestAsHexOrWords(head, record.head)
-    ? [createRecordFinding('head', 'ok', "the record's final hash matches the value of --head")]
+    ? [verificationFinding('head', 'ok', "the record's final hash matches the value of --head")]
     : [
-        createRecordFinding(
+        verificationFinding(
           'head',
           'error',
           "the record's final hash does NOT match the value of --head: wrong record, or a typing error",
@@ -148,15 +149,15 @@ function checkFinalHash(record: ParsedRecord, head: string | undefined): RecordV
       ];
 }
 
-async function checkOutputs(place: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
+async function checkOutputs(location: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
   const findings: RecordVerificationFinding[] = [];
   const fail = (text: string, line?: number): void => {
-    findings.push(createRecordFinding('outputs', 'error', text, line));
+    findings.push(verificationFinding('outputs', 'error', text, line));
   };
   const note = (text: string): void => {
-    findings.push(createRecordFinding('outputs', 'note', text));
+    findings.push(verificationFinding('outputs', 'note', text));
   };
-  const text = await tryReadText(join(place.folder, CHECKSUMS_FILE));
+  const text = await tryReadText(join(location.folder, CHECKSUMS_FILE));
   if (text === undefined) fail(`${CHECKSUMS_FILE} is missing or unreadable`);
   const parsed = parseChecksums(text ?? '');
   if (!parsed.ok) fail(`${CHECKSUMS_FILE}: ${parsed.message}`, parsed.line);
@@ -165,22 +166,22 @@ async function checkOutputs(place: RecordLocation, record: ParsedRecord): Promis
   const last = record.lines.at(-1);
   const outputs = last?.event === 'ceremony.closed' ? last.outputs : {};
   for (const [name, digest] of [...sums, ...Object.entries(outputs)]) {
-    const found = await tryHashFile(place.folder, name);
-    if (found === undefined) fail(`${name} is missing, or is not a regular file`);
-    else if (found !== digest) fail(`${name} has changed since the ceremony closed`);
+    const actualDigest = await tryHashFile(location.folder, name);
+    if (actualDigest === undefined) fail(`${name} is missing, or is not a regular file`);
+    else if (actualDigest !== digest) fail(`${name} has changed since the ceremony closed`);
   }
   if (parsed.ok && text !== undefined && sums.get(RECORD_FILE) !== sha256(record.bytes)) {
     fail(`${CHECKSUMS_FILE} does not list the checksum of this ${RECORD_FILE}`);
   }
   const derived = [RECORD_FILE, REPORT_FILE, VERIFY_INSTRUCTIONS_FILE];
-  const present = await listRecordFiles(place.folder);
+  const present = await listRecordFiles(location.folder);
   for (const name of present) {
     if (!sums.has(name) && !Object.hasOwn(outputs, name))
       note(`${sanitiseFileName(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
-  const differs = async (name: string, make: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
-    present.includes(name) && (await tryReadText(join(place.folder, name))) !== make(record.lines);
+  const differs = async (name: string, render: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
+    present.includes(name) && (await tryReadText(join(location.folder, name))) !== render(record.lines);
   if (record.faults.length === 0) {
     if (await differs(REPORT_FILE, renderCeremonyReport)) {
       note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
@@ -193,7 +194,7 @@ async function checkOutputs(place: RecordLocation, record: ParsedRecord): Promis
   }
   if (findings.every(({ severity }) => severity !== 'error')) {
     findings.unshift(
-      createRecordFinding(
+      verificationFinding(
         'outputs',
         'ok',
         `${sums.size} files unchanged, ${Object.keys(outputs).length} of them with a checksum in the ceremony record`,
@@ -214,14 +215,14 @@ function checkRequiredRoles(
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
     if (holders.length === 0)
-      findings.push(createRecordFinding('roles', 'error', `no ${role} took part in the ceremony`));
+      findings.push(verificationFinding('roles', 'error', `no ${role} took part in the ceremony`));
     else if (missing.length > 0)
-      findings.push(createRecordFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
-    else findings.push(createRecordFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
+      findings.push(verificationFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
+    else findings.push(verificationFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
   }
   if (allowedSigners !== undefined && signed.size === 0) {
     findings.push(
-      createRecordFinding('signatures', 'error', 'no key in the allowed signers file has signed this record'),
+      verificationFinding('signatures', 'error', 'no key in the allowed signers file has signed this record'),
     );
   }
   return findings;
@@ -229,8 +230,8 @@ function checkRequiredRoles(
 
 async function assertOutsideRecord(folder: string, keys: string): Promise<void> {
   await readFileWithLimit(keys);
-  const [inside, outside] = await Promise.all([realpath(keys), realpath(folder)]);
-  if (inside.startsWith(outside + sep)) {
+  const [keysPath, folderPath] = await Promise.all([realpath(keys), realpath(folder)]);
+  if (keysPath.startsWith(folderPath + sep)) {
     throw new QuorateError('usage', 'the file of SSH keys must be outside the folder of the record being verified', {
       hint: 'Keys that come with a record cannot be trusted. Use a file of keys that you got directly from the participants.',
     });

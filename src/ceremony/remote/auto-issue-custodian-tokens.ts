@@ -33,10 +33,10 @@ export async function issueTokensToAllCustodians(
   active: Peer,
 ): Promise<EncryptedCustodianTokens | undefined> {
   return withPeerSession(run, active, async (session) => {
-    const role = await session.request(...apiCall('getTokenRole', { role_name: CUSTODIAN_TOKEN_ROLE }));
-    if (role.status !== 200) return undefined;
-    const changed = await findCustodianTokenRoleProblem(session, run.signal);
-    if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
+    const roleResponse = await session.request(...apiCall('getTokenRole', { role_name: CUSTODIAN_TOKEN_ROLE }));
+    if (roleResponse.status !== 200) return undefined;
+    const roleProblem = await findCustodianTokenRoleProblem(session, run.signal);
+    if (roleProblem !== undefined) throw new QuorateError('denied', roleProblem.problem, { hint: roleProblem.fix });
     const { id: ceremony } = getCeremonyOpenedEvent(run.events);
     const issued: EncryptedCustodianTokens = { issuedAt: Date.now(), tickets: [] };
     for (const [holder, key] of await loadCustodianTokenEncryptionKeys(run)) {
@@ -57,14 +57,14 @@ async function createToken(
   holder: string,
 ): Promise<{ readonly token: string; readonly accessor: string }> {
   const [method, path] = apiCall('tokenCreateRole', { role_name: CUSTODIAN_TOKEN_ROLE });
-  const reply = await session.request(method, path, {
+  const response = await session.request(method, path, {
     policies: [CUSTODIAN_TOKEN_ROLE],
     ttl: `${CUSTODIAN_TOKEN_TTL_SECONDS}s`,
     display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
   });
-  if (reply.status !== 200) throw toResponseError(session.peer.name, `POST ${path}`, reply);
-  const { client_token: token, accessor } = (reply.body as { auth?: Record<string, unknown> } | null)?.auth ?? {};
+  if (response.status !== 200) throw toResponseError(session.peer.name, `POST ${path}`, response);
+  const { client_token: token, accessor } = (response.body as { auth?: Record<string, unknown> } | null)?.auth ?? {};
   if (typeof token === 'string' && typeof accessor === 'string') return { token, accessor };
   throw new QuorateError('server-response', `${session.peer.name} returned no Vault token for the custodian ${holder}`);
 }
@@ -82,17 +82,17 @@ export async function revokeCustodianTokensByAccessor(
   session: PeerSession,
   accessors: readonly string[],
 ): Promise<readonly string[]> {
-  const left: string[] = [];
+  const unrevoked: string[] = [];
   const options = { timeout: REVOKE_TIMEOUT_MS, repeatable: true };
   for (const accessor of accessors) {
     try {
       await session.request(...apiCall('tokenRevokeAccessor'), { accessor }, options);
       const { errors } = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, options);
-      if (!errors.some((line) => /invalid accessor|bad token/.test(line))) left.push(accessor);
+      if (!errors.some((line) => /invalid accessor|bad token/.test(line))) unrevoked.push(accessor);
     } catch (error) {
       rethrowUnexpected(error);
-      left.push(accessor);
+      unrevoked.push(accessor);
     }
   }
-  return left;
+  return unrevoked;
 }

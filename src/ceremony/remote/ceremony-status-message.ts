@@ -40,9 +40,9 @@ export function renderCeremonyStatusMessage(status: CeremonyStatusMessage): stri
 /** Returns undefined unless the line is a status message with a valid signature. */
 export function parseCeremonyStatusMessage(line: string): CeremonyStatusMessage | undefined {
   const parsed = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line));
-  const checked = v.safeParse(statusSchema, parsed);
-  return checked.success && hasValidCeremonySessionSignature('status', parsed as CeremonyStatusMessage)
-    ? checked.output
+  const result = v.safeParse(statusSchema, parsed);
+  return result.success && hasValidCeremonySessionSignature('status', parsed as CeremonyStatusMessage)
+    ? result.output
     : undefined;
 }
 

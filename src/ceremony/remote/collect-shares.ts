@@ -9,11 +9,7 @@ import {
 } from './verify-custodian-receipt.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { createCeremonyInvitation, recordTokensIssuedAfterInvitation } from './create-invitation.ts';
-import {
-  saveReceiptForEarlierInvitation,
-  saveCustodianReceipt,
-  loadCustodianReceiptsFromRecord,
-} from './custodian-receipt-store.ts';
+import { saveLateReceipt, saveCustodianReceipt, loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
 import {
   formatPeerResponsesToSubmittedShare,
   mayShareCountTowardThreshold,
@@ -80,10 +76,10 @@ interface RemoteCollectionResult {
 export async function collectRemoteShares(
   run: CeremonyContext,
   remote: RemoteCustodians,
-  gathering: RemoteCollectionOptions,
+  options: RemoteCollectionOptions,
 ): Promise<RemoteCollectionResult> {
-  const signers = gathering.signers ?? listReceiptSigners(gathering.set);
-  const invitation = await createCeremonyInvitation(run, remote, gathering, signers);
+  const signers = options.signers ?? listReceiptSigners(options.set);
+  const invitation = await createCeremonyInvitation(run, remote, options, signers);
   const receipts: ReceiptCollection = {
     held: await loadEarlierReceipts(run, invitation),
     refused: [],
@@ -94,7 +90,7 @@ export async function collectRemoteShares(
   };
   await remote.invite(invitation, describeProgress('collecting', receipts));
   try {
-    return await collectReceipts(run, remote, invitation, { ...gathering, signers }, receipts);
+    return await collectReceipts(run, remote, invitation, { ...options, signers }, receipts);
   } finally {
     await remote.report(describeProgress('working', receipts));
   }
@@ -119,37 +115,44 @@ async function collectReceipts(
   run: CeremonyContext,
   remote: RemoteCustodians,
   invitation: CeremonyInvitation,
-  gathering: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
+  options: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
   receipts: ReceiptCollection,
 ): Promise<RemoteCollectionResult> {
   const { held, turns } = receipts;
-  let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
-  let fellAt: number | undefined;
+  let [maxCounted, reportedCount, lastProgressAt, overAt] = [0, 0, Date.now(), 0];
+  let resetAt: number | undefined;
   for (;;) {
     run.signal.throwIfAborted();
-    const { counted, needed, over, peers, fell = false, lost = false } = await gathering.look(held);
+    const { counted, needed, over, peers, fell = false, lost = false } = await options.look(held);
     if (lost) return { kind: 'lost', receipts: held };
-    if (counted > top) movedAt = Date.now();
-    const wrong = held.some(reportsWrongShares);
-    if (wrong || fell || (!over && counted < top)) fellAt ??= Date.now();
-    const given = held.filter(mayShareCountTowardThreshold).length;
+    if (counted > maxCounted) lastProgressAt = Date.now();
+    const hasWrongShares = held.some(reportsWrongShares);
+    if (hasWrongShares || fell || (!over && counted < maxCounted)) resetAt ??= Date.now();
+    const submitted = held.filter(mayShareCountTowardThreshold).length;
     // Wait for the receipt that reports the rejection, and for those of the other shares in the rejected set.
-    const told = wrong && given >= needed;
-    if (told || Date.now() - (fellAt ?? Infinity) > PROGRESS_RESET_WAIT_MS) return { kind: 'fell', receipts: held };
-    top = Math.max(top, counted);
-    const missing = counted - given;
+    const isRejectionReported = hasWrongShares && submitted >= needed;
+    if (isRejectionReported || Date.now() - (resetAt ?? Infinity) > PROGRESS_RESET_WAIT_MS)
+      return { kind: 'fell', receipts: held };
+    maxCounted = Math.max(maxCounted, counted);
+    const missing = counted - submitted;
     if (over && overAt === 0) overAt = Date.now();
-    const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
+    const isOvertaken = over && mayBeOvertaken(options.signers, held, counted);
     if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
       await recordTokensIssuedAfterInvitation(run, invitation);
       return { kind: 'over', receipts: held };
     }
-    if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > MISSING_RECEIPT_NOTICE_MS) {
-      said = counted;
+    if (
+      missing > 0 &&
+      resetAt === undefined &&
+      counted !== reportedCount &&
+      Date.now() - lastProgressAt > MISSING_RECEIPT_NOTICE_MS
+    ) {
+      reportedCount = counted;
       reportMissingReceipts(run, { counted, needed, missing, peers, over });
     }
     const answered = held.map(({ custodian }) => custodian);
-    if (!over && turns.grant(answered, needed - given)) await remote.report(describeProgress('collecting', receipts));
+    if (!over && turns.grant(answered, needed - submitted))
+      await remote.report(describeProgress('collecting', receipts));
     const text = over && Date.now() - overAt > LOST_RECEIPT_TIMEOUT_MS ? null : await remote.next(POLL_INTERVAL_MS);
     if (text === undefined) continue;
     if (text === null) {
@@ -160,7 +163,7 @@ async function collectReceipts(
       turns.request(text);
       continue;
     }
-    await processReceipt(run, remote, invitation, gathering, receipts, text);
+    await processReceipt(run, remote, invitation, options, receipts, text);
     await remote.report(describeProgress('collecting', receipts));
   }
 }
@@ -168,11 +171,11 @@ async function collectReceipts(
 /** Reports whether an unclear receipt may have been counted in place of a clear one that is still in transit. */
 function mayBeOvertaken(
   signers: readonly AuthorisedReceiptSigner[],
-  held: readonly CustodianReceiptBody[],
+  received: readonly CustodianReceiptBody[],
   counted: number,
 ): boolean {
-  const clear = held.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
-  return clear.length < counted && held.length < signers.length;
+  const clear = received.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
+  return clear.length < counted && received.length < signers.length;
 }
 
 /** Loads the receipts from before an interruption that still count. Proofs not yet accepted are requested again. */
@@ -181,8 +184,8 @@ async function loadEarlierReceipts(
   { task: { give, nonce }, round }: CeremonyInvitation,
 ): Promise<CustodianReceiptBody[]> {
   if (give === 'proof') return [];
-  const kept = await loadCustodianReceiptsFromRecord(run);
-  return kept.filter((one) => one.give === give && one.nonce === nonce && one.round === round);
+  const savedReceipts = await loadCustodianReceiptsFromRecord(run);
+  return savedReceipts.filter((one) => one.give === give && one.nonce === nonce && one.round === round);
 }
 
 function reportsWrongShares({ said }: CustodianReceiptBody): boolean {
@@ -220,9 +223,9 @@ async function processReceipt(
     const receipt = parseCustodianReceipt(text);
     who = receipt.body.custodian;
     const key = await remote.signer(receipt);
-    const everybody = [...signers, ...(run.roster?.shares ?? [])];
-    if (isReceiptForEarlierInvitation(run, invitation, everybody, receipt, key)) {
-      await saveReceiptForEarlierInvitation(run, receipt, key ?? '');
+    const allSigners = [...signers, ...(run.roster?.shares ?? [])];
+    if (isReceiptForEarlierInvitation(run, invitation, allSigners, receipt, key)) {
+      await saveLateReceipt(run, receipt, key ?? '');
       run.people.say(
         `  receipt of ${who}, for an earlier invitation: saved with the record, but it no longer counts toward this step`,
       );
@@ -246,12 +249,12 @@ function reportMissingReceipts(
   run: CeremonyContext,
   { counted, needed, peers, missing, over }: ShareCollectionStatus & { readonly missing: number },
 ): void {
-  const where = peers.map(({ name, status }) => `${name} ${status}`).join(', ');
-  const what = missing === 1 ? "one custodian's receipt is" : `${missing} custodians' receipts are`;
+  const peerSummary = peers.map(({ name, status }) => `${name} ${status}`).join(', ');
+  const subject = missing === 1 ? "one custodian's receipt is" : `${missing} custodians' receipts are`;
   run.people.say(
     over
-      ? `  ${where}: all required shares were submitted; ${what} missing.`
-      : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
+      ? `  ${peerSummary}: all required shares were submitted; ${subject} missing.`
+      : `  ${peerSummary}: ${counted} of ${needed} shares submitted; ${subject} missing.`,
   );
   run.people.say('  Ask the custodian to rerun quorate ceremony join to get their signed receipt again.');
   if (over) run.people.say('  Type "lost" to continue without those signed receipts.');
@@ -259,7 +262,7 @@ function reportMissingReceipts(
 
 async function recordMissingReceipts(
   run: CeremonyContext,
-  held: readonly CustodianReceiptBody[],
+  received: readonly CustodianReceiptBody[],
   missing: number,
 ): Promise<RemoteCollectionResult> {
   await run.record({
@@ -269,5 +272,5 @@ async function recordMissingReceipts(
     decision: 'continued the ceremony, based on the state reported by the servers',
     by: 'administrator',
   });
-  return { kind: 'over', receipts: held };
+  return { kind: 'over', receipts: received };
 }

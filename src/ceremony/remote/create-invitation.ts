@@ -46,10 +46,10 @@ function getCurrentStep(run: CeremonyContext): RecordLineByEventName<'step.start
 export function findResumableOperationNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
   const { id } = getCurrentStep(run);
   const { namespace = '' } = run.cluster;
-  const before = listSentCeremonyInvitations(run.events).filter((one) => one.namespace === namespace);
-  const last = before.findLast((one) => one.give === give && one.step === id);
-  const issued = run.events.findLastIndex(({ event }) => event === 'share.issued');
-  return last === undefined || last.index < issued ? undefined : last.nonce;
+  const sent = listSentCeremonyInvitations(run.events).filter((one) => one.namespace === namespace);
+  const last = sent.findLast((one) => one.give === give && one.step === id);
+  const lastIssuedIndex = run.events.findLastIndex(({ event }) => event === 'share.issued');
+  return last === undefined || last.index < lastIssuedIndex ? undefined : last.nonce;
 }
 
 /**
@@ -66,21 +66,23 @@ export async function createCeremonyInvitation(
   }: { readonly task: CustodianTask; readonly set: ShareSet; readonly generation?: number | undefined },
   signers: readonly AuthorisedReceiptSigner[],
 ): Promise<CeremonyInvitation> {
-  const without = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
-  if (without.length === signers.length) {
+  const holdersWithoutKey = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
+  if (holdersWithoutKey.length === signers.length) {
     throw new QuorateError(
       'roster-invalid',
       'no custodian has an SSH key in the custodian roster, so no signed receipt can be verified',
       { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the ceremony script under ssh.' },
     );
   }
-  if (without.length > 0)
-    run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their signed receipts cannot be verified.`);
+  if (holdersWithoutKey.length > 0)
+    run.people.say(
+      `  ${holdersWithoutKey.join(', ')}: no SSH key is registered, so their signed receipts cannot be verified.`,
+    );
   const { id: ceremony } = getCeremonyOpenedEvent(run.events);
   const started = getCurrentStep(run);
-  const surveys = await fetchClusterStatus(run);
-  const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
-  await provideTickets(run, remote, task, surveys);
+  const statuses = await fetchClusterStatus(run);
+  const clusterId = statuses.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
+  await provideTickets(run, remote, task, statuses);
   const draft: CeremonyInvitation = {
     invitation: 1,
     ceremony,
@@ -124,9 +126,9 @@ async function provideTickets(
   run: CeremonyContext,
   remote: RemoteCustodians,
   { give }: CustodianTask,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): Promise<void> {
-  const active = surveys.find(({ state }) => state === 'active')?.peer;
+  const active = statuses.find(({ state }) => state === 'active')?.peer;
   if (active === undefined || run.cluster.namespace !== undefined) return;
   if (remote.tickets !== undefined && !shouldReissueCustodianTokens(remote.tickets)) return;
   const earlier = listSentCeremonyInvitations(run.events).filter(({ namespace }) => namespace === '');
@@ -178,12 +180,12 @@ async function bindTickets(run: CeremonyContext, invitation: CeremonyInvitation)
   if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, run.signal))) return;
   const session = await run.login(peer);
   try {
-    const bound = await restrictCustodianTokensToCurrentOperation(
+    const hasTickets = await restrictCustodianTokensToCurrentOperation(
       createCustodianTokenIssuer(session.inNamespace(home), run.folder),
       invitation,
       home,
     );
-    if (bound === true) await recordTicketUse(run);
+    if (hasTickets === true) await recordTicketUse(run);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     run.people.say(

@@ -37,11 +37,7 @@ export async function saveCustodianReceipt(
 }
 
 /** Saves a late receipt, which no longer counts, beside the record. */
-export async function saveReceiptForEarlierInvitation(
-  run: CeremonyContext,
-  receipt: CustodianReceipt,
-  ssh: string,
-): Promise<void> {
+export async function saveLateReceipt(run: CeremonyContext, receipt: CustodianReceipt, ssh: string): Promise<void> {
   await writeReceipt(run, receipt, ssh, `late; ${summariseResponses(receipt.body)}`);
 }
 
@@ -66,23 +62,23 @@ async function writeReceipt(
 export async function loadCustodianReceiptsFromRecord(
   run: Pick<CeremonyContext, 'events' | 'folder'>,
 ): Promise<readonly CustodianReceiptBody[]> {
-  const kept: CustodianReceiptBody[] = [];
-  for (const one of run.events) {
-    if (one.event !== 'receipt') continue;
-    const bytes = await readFileWithLimit(join(run.folder, one.file));
-    if (sha256(bytes) !== one.digest) {
+  const receipts: CustodianReceiptBody[] = [];
+  for (const line of run.events) {
+    if (line.event !== 'receipt') continue;
+    const bytes = await readFileWithLimit(join(run.folder, line.file));
+    if (sha256(bytes) !== line.digest) {
       throw new QuorateError(
         'record-invalid',
-        `the custodian's signed receipt ${one.file} does not match its hash in the ceremony record`,
+        `the custodian's signed receipt ${line.file} does not match its hash in the ceremony record`,
         {
           hint: "Restore the ceremony's folder from an unmodified copy.",
         },
       );
     }
     // The receipt was verified when it was saved.
-    kept.push(JSON.parse(new TextDecoder().decode(bytes)) as CustodianReceiptBody);
+    receipts.push(JSON.parse(new TextDecoder().decode(bytes)) as CustodianReceiptBody);
   }
-  return kept;
+  return receipts;
 }
 
 /**
@@ -94,15 +90,15 @@ export async function loadCustodianReceiptsForRotation(
   nonce: string,
 ): Promise<readonly CustodianReceiptBody[]> {
   const round = countRejectedShareSets(run);
-  const kept = await loadCustodianReceiptsFromRecord(run);
-  return kept.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
+  const receipts = await loadCustodianReceiptsFromRecord(run);
+  return receipts.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
 }
 
 function summariseResponses(body: CustodianReceiptBody): string {
   return body.said
     .map(({ peer, answer, progress }) => {
-      const word = isExpectedOldShareRejection(body, answer) ? 'refused, as expected' : answer;
-      return `${peer}: ${word}${progress === undefined ? '' : ` ${progress}`}`;
+      const label = isExpectedOldShareRejection(body, answer) ? 'refused, as expected' : answer;
+      return `${peer}: ${label}${progress === undefined ? '' : ` ${progress}`}`;
     })
     .join(', ')
     .slice(0, 390);

@@ -93,14 +93,14 @@ const SSH_SIGNATURE_PATTERN = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+
  * Returns the bytes that a custodian signs.
  * @throws QuorateError `bug` if the body does not match the schema.
  */
-export function serialiseCustodianReceiptBody(one: CustodianReceiptBody): Uint8Array {
-  if (!v.is(receiptBodySchema, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
-  return new TextEncoder().encode(`${canonicalJson(one)}\n`);
+export function serialiseCustodianReceiptBody(body: CustodianReceiptBody): Uint8Array {
+  if (!v.is(receiptBodySchema, body)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
+  return new TextEncoder().encode(`${canonicalJson(body)}\n`);
 }
 
 /** Encodes a receipt as one line. */
 export function renderCustodianReceipt({ bytes, signature }: Pick<CustodianReceipt, 'bytes' | 'signature'>): string {
-  const decode = (some: Uint8Array): string => new TextDecoder().decode(some);
+  const decode = (value: Uint8Array): string => new TextDecoder().decode(value);
   return encodePasteableMessage(MESSAGE_KIND, JSON.stringify([decode(bytes), decode(signature)]));
 }
 
@@ -112,10 +112,10 @@ export function parseCustodianReceipt(line: string): CustodianReceipt {
   const parts = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line));
   const [text, signature] = Array.isArray(parts) ? (parts as unknown[]) : [];
   if (typeof text === 'string' && typeof signature === 'string' && SSH_SIGNATURE_PATTERN.test(signature)) {
-    const checked = v.safeParse(receiptBodySchema, parseJsonOrUndefined(text));
-    if (checked.success && `${canonicalJson(checked.output)}\n` === text) {
-      const encode = (some: string): Uint8Array => new TextEncoder().encode(some);
-      return { body: checked.output, bytes: encode(text), signature: encode(signature) };
+    const result = v.safeParse(receiptBodySchema, parseJsonOrUndefined(text));
+    if (result.success && `${canonicalJson(result.output)}\n` === text) {
+      const encode = (value: string): Uint8Array => new TextEncoder().encode(value);
+      return { body: result.output, bytes: encode(text), signature: encode(signature) };
     }
   }
   throw new QuorateError('receipt-invalid', "the input is not a custodian's signed receipt", {
@@ -152,13 +152,13 @@ export function formatPeerResponsesToSubmittedShare({ said, give, step }: Custod
         : 'the share matches the roster; this step does not send it';
     }
     if (isExpectedOldShareRejection({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
-    const word =
+    const label =
       {
         counted: 'share accepted',
         again: 'share already accepted',
         opening: 'threshold reached, the peer is joining the cluster',
       }[answer as string] ?? answer;
     const count = progress === undefined ? '' : `, ${progress} so far`;
-    return `${peer}: ${word}${count}${why === undefined ? '' : ` (${why})`}`;
+    return `${peer}: ${label}${count}${why === undefined ? '' : ` (${why})`}`;
   });
 }

@@ -43,34 +43,36 @@ export async function findCustodianTokenEncryptionKeys(
   { cluster, roster, scriptFolder, tools }: KeySearchContext,
   custodians: readonly Custodian[],
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
-  const named = custodians.flatMap(({ name, pgp }) => (pgp === undefined ? [] : [{ holder: name, pgp }]));
-  const { keys } = await loadPgpKeys(named, scriptFolder, tools, 0);
+  const scriptKeys = custodians.flatMap(({ name, pgp }) => (pgp === undefined ? [] : [{ holder: name, pgp }]));
+  const { keys } = await loadPgpKeys(scriptKeys, scriptFolder, tools, 0);
   const fingerprints = new Map([
     ...(roster?.shares ?? []).map(({ holder, pgp }) => [holder, pgp] as const),
-    ...named.map(({ holder, pgp }) => [holder, pgp.fingerprint] as const),
+    ...scriptKeys.map(({ holder, pgp }) => [holder, pgp.fingerprint] as const),
   ]);
-  const wanted = [...fingerprints].filter(([holder]) => !keys.has(holder)).map(([holder, pgp]) => ({ holder, pgp }));
+  const requestedKeys = [...fingerprints]
+    .filter(([holder]) => !keys.has(holder))
+    .map(([holder, pgp]) => ({ holder, pgp }));
   const folders = [scriptFolder, ...(cluster.configFolders ?? [])].map((folder) => resolve(folder, 'keys'));
-  return new Map([...(await findCustodianKeysByFingerprint(folders, wanted, tools)), ...keys]);
+  return new Map([...(await findCustodianKeysByFingerprint(folders, requestedKeys, tools)), ...keys]);
 }
 
 /** Finds usable public keys by their full fingerprints. File names do not matter; other files and subfolders are ignored. */
 export async function findCustodianKeysByFingerprint(
   folders: readonly string[],
-  wanted: readonly { readonly holder: string; readonly pgp: string | undefined }[],
+  requestedKeys: readonly { readonly holder: string; readonly pgp: string | undefined }[],
   tools: Pick<CeremonyDependencies, 'checkPublicKey' | 'now'>,
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
-  const found = new Map<string, PgpPublicKeyInfo>();
-  const isComplete = (): boolean => wanted.every(({ holder, pgp }) => pgp === undefined || found.has(holder));
+  const keys = new Map<string, PgpPublicKeyInfo>();
+  const isComplete = (): boolean => requestedKeys.every(({ holder, pgp }) => pgp === undefined || keys.has(holder));
   for (const folder of new Set(folders)) {
     for (const file of await listFolder(folder)) {
-      if (isComplete()) return found;
+      if (isComplete()) return keys;
       const key = await readPublicKey(file, tools);
       if (key === undefined) continue;
-      for (const { holder, pgp } of wanted) if (pgp === key.fingerprint) found.set(holder, key);
+      for (const { holder, pgp } of requestedKeys) if (pgp === key.fingerprint) keys.set(holder, key);
     }
   }
-  return found;
+  return keys;
 }
 
 async function listFolder(folder: string): Promise<readonly string[]> {

@@ -27,10 +27,10 @@ export interface CustodianTokenSetupProblem {
  * @throws QuorateError `denied`, `server-error`, or any request error.
  */
 export async function findCustodianTokenRoleProblem(
-  login: PeerSession,
+  loginSession: PeerSession,
   signal: AbortSignal,
 ): Promise<CustodianTokenSetupProblem | undefined> {
-  const session = login.inNamespace('');
+  const session = loginSession.inNamespace('');
   const { mount } = CEREMONY_LOCK_LOCATION;
   const rules: readonly PolicyRule[] = [
     [endpointPath('tokenCreateRole', { role_name: CUSTODIAN_TOKEN_ROLE }), 'update'],
@@ -43,14 +43,14 @@ export async function findCustodianTokenRoleProblem(
   for (const { path, data } of buildCustodianTokenRoleAndPolicyRequests(mount).filter((one) =>
     one.path.endsWith(`/${CUSTODIAN_TOKEN_ROLE}`),
   )) {
-    const reply = await session.request('GET', path, undefined, { signal });
-    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
-    if (reply.status === 403 && !isAllowed) break;
-    if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
-    const different = listDifferences(data, getResponseData(reply)).join(', ');
-    if (different !== '')
+    const response = await session.request('GET', path, undefined, { signal });
+    if (response.status === 404) return { problem: `the cluster has no ${path}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
+    if (response.status === 403 && !isAllowed) break;
+    if (response.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, response);
+    const differingFields = listDifferences(data, getResponseData(response)).join(', ');
+    if (differingFields !== '')
       return {
-        problem: `${path} differs from the expected definition in ${different}`,
+        problem: `${path} differs from the expected definition in ${differingFields}`,
         fix: CUSTODIAN_TOKEN_SETUP_HINT,
       };
   }
@@ -59,10 +59,10 @@ export async function findCustodianTokenRoleProblem(
     : { problem: `the ceremony's token lacks the policy ${REMOTE_CEREMONY_POLICY}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
 }
 
-function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
-  return Object.entries(wanted).flatMap(([key, value]) => {
+function listDifferences(expected: object, actual: Readonly<Record<string, unknown>>): readonly string[] {
+  return Object.entries(expected).flatMap(([key, value]) => {
     // An empty list is read back as null.
-    const isSame = fieldMatchesReadBack(key, value, { ...found, [key]: found[key] ?? [] });
+    const isSame = fieldMatchesReadBack(key, value, { ...actual, [key]: actual[key] ?? [] });
     return isSame ? [] : [key];
   });
 }

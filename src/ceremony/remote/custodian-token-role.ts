@@ -69,16 +69,16 @@ function remotePolicy(mount: string): string {
   ].join('\n');
 }
 
-const rotationRules = (endpoint: string, seesParameters: boolean): string[] => [
+const rotationRules = (endpoint: string, requiresParameters: boolean): string[] => [
   rule(`${endpoint}/init`, ['read']),
-  shareRule(`${endpoint}/update`, ['update'], seesParameters),
+  shareRule(`${endpoint}/update`, ['update'], requiresParameters),
   // Required parameters would also apply to the read, which has none.
   shareRule(`${endpoint}/verify`, ['read', 'update'], false),
 ];
 
-const rootTokenRules = (endpoint: string, seesParameters: boolean): string[] => [
+const rootTokenRules = (endpoint: string, requiresParameters: boolean): string[] => [
   rule(`${endpoint}/attempt`, ['read']),
-  shareRule(`${endpoint}/update`, ['update'], seesParameters),
+  shareRule(`${endpoint}/update`, ['update'], requiresParameters),
 ];
 
 const rule = (path: string, capabilities: readonly string[]): string =>

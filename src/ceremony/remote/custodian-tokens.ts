@@ -70,10 +70,10 @@ export const buildCustodianTokenRoleName = (ceremony: string, holder: string): s
  */
 export function toAsciiRoleName(holder: string): string {
   const name = slugifyPersonName(holder);
-  const plain = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
-  if (plain === name) return name;
+  const asciiName = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
+  if (asciiName === name) return name;
   const hash = createHash('sha256').update(name).digest('hex').slice(0, 16);
-  return plain === '' ? hash : `${plain}-${hash}`;
+  return asciiName === '' ? hash : `${asciiName}-${hash}`;
 }
 
 /**
@@ -89,9 +89,9 @@ export function renderCustodianTokenPolicy(
   endpoint = '',
 ): string {
   const rules = invitation === undefined ? [] : buildTicketRules(invitation, home, endpoint);
-  const what = invitation === undefined ? 'nothing yet' : `step ${invitation.step.id}`;
+  const scope = invitation === undefined ? 'nothing yet' : `step ${invitation.step.id}`;
   return [
-    `# Tickets of custodians in ${ceremony}: ${what}. Written by quorate, and deleted at the end.`,
+    `# Tickets of custodians in ${ceremony}: ${scope}. Written by quorate, and deleted at the end.`,
     ...rules,
   ].join('\n');
 }
@@ -101,33 +101,36 @@ function buildTicketRules(
   home: string,
   endpoint: string,
 ): readonly string[] {
-  const inside = namespace === undefined ? '' : `${toRelativeNamespace(namespace, home)}/`;
-  const seal = namespace === undefined ? undefined : sealPath(inside);
+  const namespacePrefix = namespace === undefined ? '' : `${toRelativeNamespace(namespace, home)}/`;
+  const namespaceSealPath = namespace === undefined ? undefined : sealPath(namespacePrefix);
   // Unlike a cluster's, a namespace's seal status requires a token.
-  const looking = seal === undefined ? [] : [renderReadRule(seal), renderReadRule(`${seal}/seal-status`)];
-  const operation = `${inside}${endpoint}`;
+  const statusRules =
+    namespaceSealPath === undefined
+      ? []
+      : [renderReadRule(namespaceSealPath), renderReadRule(`${namespaceSealPath}/seal-status`)];
+  const operation = `${namespacePrefix}${endpoint}`;
   const update = { read: false, required: !isLegacyKeyShareEndpoint(endpoint) };
   switch (task.give) {
     case 'rotation':
       return [
-        ...looking,
+        ...statusRules,
         renderReadRule(`${operation}/init`),
         renderSubmitRule(`${operation}/update`, task.nonce, update),
       ];
     case 'verification':
-      return [...looking, renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false })];
+      return [...statusRules, renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false })];
     case 'root-token':
       return [
-        ...looking,
+        ...statusRules,
         renderReadRule(`${operation}/attempt`),
         renderSubmitRule(`${operation}/update`, task.nonce, update),
       ];
     case 'unseal':
-      return seal === undefined ? [] : [...looking, renderUnsealRule(`${seal}/unseal`)];
+      return namespaceSealPath === undefined ? [] : [...statusRules, renderUnsealRule(`${namespaceSealPath}/unseal`)];
     case 'nothing':
     case 'proof':
     case 'backup-piece':
-      return looking;
+      return statusRules;
   }
 }
 
@@ -144,10 +147,10 @@ function toRelativeNamespace(namespace: string, home: string): string {
 }
 
 /** Returns the path of a namespace's seal in its parent: `team/sys/namespaces/a` for `team/a/`. */
-function sealPath(inside: string): string {
-  const names = inside.split('/').slice(0, -1);
-  const own = names.pop() ?? '';
-  return [...names, endpointPath('listNamespaces'), own].join('/');
+function sealPath(namespacePrefix: string): string {
+  const names = namespacePrefix.split('/').slice(0, -1);
+  const lastName = names.pop() ?? '';
+  return [...names, endpointPath('listNamespaces'), lastName].join('/');
 }
 
 function renderReadRule(path: string): string {
@@ -185,15 +188,15 @@ function renderUnsealRule(path: string): string {
  * @throws QuorateError `denied` if tickets exist and this token may not update their policy.
  */
 export async function restrictCustodianTokensToCurrentOperation(
-  login: CustodianTokenIssuer,
+  issuer: CustodianTokenIssuer,
   invitation: CeremonyInvitation,
   home: string,
 ): Promise<boolean | undefined> {
   const { ceremony } = invitation;
-  const found = await login.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
-  if (found.status === 403) return undefined;
-  if (found.status === 404) return false;
-  await writeCustodianTokenPolicy(login, ceremony, invitation, home);
+  const response = await issuer.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
+  if (response.status === 403) return undefined;
+  if (response.status === 404) return false;
+  await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
   return true;
 }
 
@@ -202,18 +205,18 @@ export async function restrictCustodianTokensToCurrentOperation(
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
 export async function writeCustodianTokenPolicy(
-  login: CustodianTokenIssuer,
+  issuer: CustodianTokenIssuer,
   ceremony: string,
   invitation: CeremonyInvitation | undefined,
   home: string,
 ): Promise<void> {
   const name = policyName(ceremony);
   const [method, path] = apiCall('putAclPolicy', { name });
-  const { session } = login;
+  const { session } = issuer;
   const purpose = invitation === undefined ? undefined : getRequestedKeyOperationKind(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
   const policy = renderCustodianTokenPolicy(ceremony, invitation, home, endpoint);
-  await login.announce([path]);
+  await issuer.announce([path]);
   await requestOrThrow(session, method, path, { policy });
   const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
   if (written?.policy === policy) return;
@@ -229,14 +232,14 @@ export async function writeCustodianTokenPolicy(
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
 export async function issueWrappedCustodianToken(
-  login: CustodianTokenIssuer,
-  terms: TicketOptions,
+  issuer: CustodianTokenIssuer,
+  options: TicketOptions,
 ): Promise<WrappedCustodianToken> {
-  const { session } = login;
-  const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
+  const { session } = issuer;
+  const { ceremony, holder, cidrs, ttl, wrapTtl } = options;
   const role = buildCustodianTokenRoleName(ceremony, holder);
   const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
-  await login.announce([rolePath]);
+  await issuer.announce([rolePath]);
   await requestOrThrow(session, roleMethod, rolePath, {
     allowed_policies: [policyName(ceremony)],
     token_no_default_policy: true,
@@ -248,9 +251,12 @@ export async function issueWrappedCustodianToken(
     orphan: true,
     renewable: false,
   });
-  const kept = (await session.read(rolePath)) as { token_bound_cidrs?: unknown; token_no_default_policy?: unknown };
-  const bound = Array.isArray(kept.token_bound_cidrs) ? kept.token_bound_cidrs.length : 0;
-  if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
+  const storedRole = (await session.read(rolePath)) as {
+    token_bound_cidrs?: unknown;
+    token_no_default_policy?: unknown;
+  };
+  const cidrCount = Array.isArray(storedRole.token_bound_cidrs) ? storedRole.token_bound_cidrs.length : 0;
+  if (cidrCount !== cidrs.length || storedRole.token_no_default_policy !== true) {
     throw new QuorateError(
       'server-response',
       `the token role for custodians' Vault tokens, as read back from ${session.peer.name}, lacks the requested restrictions`,
@@ -263,15 +269,15 @@ export async function issueWrappedCustodianToken(
     display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
   };
-  const reply = await requestOrThrow(session, method, path, body, wrapTtl);
-  const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
-  if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
+  const response = await requestOrThrow(session, method, path, body, wrapTtl);
+  const wrapInfo = (response.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
+  if (typeof wrapInfo?.token !== 'string' || wrapInfo.creation_path !== path) {
     throw new QuorateError(
       'server-response',
       `${session.peer.name} did not return the custodian's token as a wrapped response`,
     );
   }
-  return { ceremony, holder, wrapped: wrap.token, path };
+  return { ceremony, holder, wrapped: wrapInfo.token, path };
 }
 
 /**
@@ -279,19 +285,19 @@ export async function issueWrappedCustodianToken(
  * @returns false if the policy does not exist or this token may not read it.
  */
 export async function deleteCustodianTokenPolicyAndRoles(
-  login: CustodianTokenIssuer,
+  issuer: CustodianTokenIssuer,
   ceremony: string,
 ): Promise<boolean> {
-  const { session } = login;
+  const { session } = issuer;
   const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
-  const found = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
-  if (found.status !== 200) return false;
-  await login.announce([path]);
+  const response = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
+  if (response.status !== 200) return false;
+  await issuer.announce([path]);
   await requestOrThrow(session, method, path);
   const roles = (await session.list(listPath('listTokenRoles')))
     .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
     .map((role) => deletePath('removeTokenRole', { role_name: role }));
-  await login.announce(roles);
+  await issuer.announce(roles);
   for (const role of roles) await requestOrThrow(session, 'DELETE', role);
   return true;
 }
@@ -303,9 +309,9 @@ async function requestOrThrow(
   body?: unknown,
   wrapTtl?: number,
 ): ReturnType<PeerSession['request']> {
-  const reply = await session.request(method, path, body, { wrapTtl });
-  if (reply.status < 300) return reply;
-  if (reply.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, reply);
+  const response = await session.request(method, path, body, { wrapTtl });
+  if (response.status < 300) return response;
+  if (response.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, response);
   throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
     hint: "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.",
   });

@@ -28,7 +28,7 @@ export class CeremonyInvitationPublisher {
   readonly #key: CeremonySessionSigningKey;
   readonly #options: BroadcastOptions;
   readonly #receipts: string[] = [];
-  readonly #farewells = new Set<string>();
+  readonly #endAcknowledgements = new Set<string>();
   /** The custodians who have taken part, and so are probably still waiting. */
   readonly #participants = new Set<string>();
   #invitation: CeremonyInvitation | undefined;
@@ -100,10 +100,12 @@ export class CeremonyInvitationPublisher {
     const key = this.#invitation?.session?.key;
     if (key === undefined || !this.isInMailbox) return;
     const start = Date.now();
-    const limit = state === 'complete' ? MAX_END_ACK_WAIT_MS : MIN_END_ACK_WAIT_MS;
-    const haveAllLeft = (): boolean =>
-      [...this.#participants].every((name) => this.#farewells.has(buildCeremonyEndAcknowledgement(key, name)));
-    while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_END_ACK_WAIT_MS : limit)) {
+    const timeoutMs = state === 'complete' ? MAX_END_ACK_WAIT_MS : MIN_END_ACK_WAIT_MS;
+    const haveAllAcknowledged = (): boolean =>
+      [...this.#participants].every((name) =>
+        this.#endAcknowledgements.has(buildCeremonyEndAcknowledgement(key, name)),
+      );
+    while (this.#hasMailboxUsers && Date.now() - start < (haveAllAcknowledged() ? MIN_END_ACK_WAIT_MS : timeoutMs)) {
       await sleep(POLL_INTERVAL_MS);
       await this.#poll();
     }
@@ -119,7 +121,7 @@ export class CeremonyInvitationPublisher {
     await this.#flush();
     for (const line of (await this.#mailbox?.collect()) ?? []) {
       this.#hasMailboxUsers = true;
-      if (isCeremonyEndAcknowledgement(line)) this.#farewells.add(line);
+      if (isCeremonyEndAcknowledgement(line)) this.#endAcknowledgements.add(line);
       else this.#receipts.push(line);
     }
   }

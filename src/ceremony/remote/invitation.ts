@@ -18,8 +18,8 @@ import { custodianTaskSchema } from './custodian-task.ts';
  * quorate.yaml, and the verification words are compared by telephone.
  */
 
-const text = (longest: number): v.GenericSchema<string> =>
-  v.pipe(v.string(), v.minLength(1), v.maxLength(longest), v.regex(/^[^\p{Cc}\p{Cs}]*$/u));
+const text = (maxLength: number): v.GenericSchema<string> =>
+  v.pipe(v.string(), v.minLength(1), v.maxLength(maxLength), v.regex(/^[^\p{Cc}\p{Cs}]*$/u));
 
 const invitation = v.strictObject({
   invitation: v.literal(1),
@@ -60,9 +60,9 @@ const VERIFICATION_WORD_COUNT = 12;
  * Returns the invitation as a custodian will parse it, so that its signature verifies.
  * @throws QuorateError `bug`.
  */
-export function normaliseCeremonyInvitation(one: CeremonyInvitation): CeremonyInvitation {
-  const checked = v.safeParse(invitation, one);
-  if (checked.success) return checked.output;
+export function normaliseCeremonyInvitation(value: CeremonyInvitation): CeremonyInvitation {
+  const result = v.safeParse(invitation, value);
+  if (result.success) return result.output;
   throw new QuorateError('bug', 'a ceremony invitation does not match its schema');
 }
 
@@ -70,8 +70,8 @@ export function normaliseCeremonyInvitation(one: CeremonyInvitation): CeremonyIn
  * Encodes an invitation as one line.
  * @throws QuorateError `bug` if it does not match the schema.
  */
-export function renderCeremonyInvitation(one: CeremonyInvitation): string {
-  return encodePasteableMessage(MESSAGE_KIND, canonicalJson(normaliseCeremonyInvitation(one)));
+export function renderCeremonyInvitation(value: CeremonyInvitation): string {
+  return encodePasteableMessage(MESSAGE_KIND, canonicalJson(normaliseCeremonyInvitation(value)));
 }
 
 /**
@@ -79,11 +79,11 @@ export function renderCeremonyInvitation(one: CeremonyInvitation): string {
  * @throws QuorateError `invitation-invalid`, without quoting the line, which could be a share.
  */
 export function parseCeremonyInvitation(line: string): CeremonyInvitation {
-  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line)));
-  if (checked.success) {
-    const { session } = checked.output;
-    if (session === undefined || hasValidCeremonySessionSignature('invitation', { ...checked.output, session }))
-      return checked.output;
+  const result = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, line)));
+  if (result.success) {
+    const { session } = result.output;
+    if (session === undefined || hasValidCeremonySessionSignature('invitation', { ...result.output, session }))
+      return result.output;
     throw new QuorateError('invitation-invalid', 'the ceremony invitation was modified after it was signed', {
       hint: 'Do not send your share. Call the administrator.',
     });
@@ -94,18 +94,18 @@ export function parseCeremonyInvitation(line: string): CeremonyInvitation {
 }
 
 /** Returns the SHA-256 of the whole invitation. */
-export function hashCeremonyInvitation(one: CeremonyInvitation): string {
-  return sha256(canonicalJson(one));
+export function hashCeremonyInvitation(value: CeremonyInvitation): string {
+  return sha256(canonicalJson(value));
 }
 
 /** Returns a digest of the fields that all invitations of one session share: the ceremony, script and signing key. */
-export function computeSessionDigest(one: CeremonyInvitation): string {
-  if (one.session === undefined) return hashCeremonyInvitation(one);
-  const { ceremony, administrator = '', rehearsal, session } = one;
+export function computeSessionDigest(value: CeremonyInvitation): string {
+  if (value.session === undefined) return hashCeremonyInvitation(value);
+  const { ceremony, administrator = '', rehearsal, session } = value;
   return sha256(
     canonicalJson([
       ceremony,
-      hashCeremonyScriptInInvitation(one),
+      hashCeremonyScriptInInvitation(value),
       administrator,
       rehearsal,
       session.key,
@@ -115,21 +115,21 @@ export function computeSessionDigest(one: CeremonyInvitation): string {
 }
 
 /** Returns the words that the administrator and the custodian compare by telephone, once per session. */
-export function deriveVerificationWords(one: CeremonyInvitation): readonly string[] {
-  return digestToPgpWords(computeSessionDigest(one)).slice(0, VERIFICATION_WORD_COUNT);
+export function deriveVerificationWords(value: CeremonyInvitation): readonly string[] {
+  return digestToPgpWords(computeSessionDigest(value)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
 /** Reports whether the typed text is the verification words, ignoring case and separators. */
-export function matchesVerificationWords(said: string, one: CeremonyInvitation): boolean {
+export function matchesVerificationWords(input: string, value: CeremonyInvitation): boolean {
   return (
-    said
+    input
       .trim()
       .toLowerCase()
       .split(/[\s,-]+/)
-      .join(' ') === deriveVerificationWords(one).join(' ').toLowerCase()
+      .join(' ') === deriveVerificationWords(value).join(' ').toLowerCase()
   );
 }
 
-export function hashCeremonyScriptInInvitation(one: Pick<CeremonyInvitation, 'script'>): string {
-  return sha256(one.script);
+export function hashCeremonyScriptInInvitation(value: Pick<CeremonyInvitation, 'script'>): string {
+  return sha256(value.script);
 }

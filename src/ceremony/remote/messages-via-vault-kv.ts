@@ -16,7 +16,7 @@ export class CeremonyKvMailbox {
   readonly #ceremony: string;
   readonly #peers: Peer[];
   readonly #login: Login;
-  readonly #read = new Set<string>();
+  readonly #readEntries = new Set<string>();
   /** The reason why the last request failed, if it did. A revoked ticket gives `denied`. */
   failure: 'denied' | 'unavailable' | undefined;
 
@@ -44,11 +44,11 @@ export class CeremonyKvMailbox {
   async collect(): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const entry of await this.#listSubmitted()) {
-      if (this.#read.has(entry)) continue;
-      const found = await this.#readLines(entry);
-      if (found === undefined) break;
-      this.#read.add(entry);
-      lines.push(...found.slice(0, 1));
+      if (this.#readEntries.has(entry)) continue;
+      const entryLines = await this.#readLines(entry);
+      if (entryLines === undefined) break;
+      this.#readEntries.add(entry);
+      lines.push(...entryLines.slice(0, 1));
     }
     return lines;
   }
@@ -69,14 +69,14 @@ export class CeremonyKvMailbox {
   }
 
   async #readLines(entry: string): Promise<readonly string[] | undefined> {
-    const reply = await this.#request('GET', this.#path('data', entry));
-    if (reply?.status !== 200) return undefined;
-    return filterStrings((reply.body as { data?: { data?: { lines?: unknown } } } | null)?.data?.data?.lines);
+    const response = await this.#request('GET', this.#path('data', entry));
+    if (response?.status !== 200) return undefined;
+    return filterStrings((response.body as { data?: { data?: { lines?: unknown } } } | null)?.data?.data?.lines);
   }
 
   async #listSubmitted(): Promise<readonly string[]> {
-    const reply = await this.#request('LIST', this.#path('metadata', 'receipts/'));
-    const names = filterStrings((reply?.body as { data?: { keys?: unknown } } | null | undefined)?.data?.keys);
+    const response = await this.#request('LIST', this.#path('metadata', 'receipts/'));
+    const names = filterStrings((response?.body as { data?: { keys?: unknown } } | null | undefined)?.data?.keys);
     return names.filter((name) => /^[0-9a-f]{32}$/.test(name)).map((name) => `receipts/${name}`);
   }
 
@@ -86,12 +86,12 @@ export class CeremonyKvMailbox {
   async #request(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse | undefined> {
     let isDenied = false;
     for (const peer of this.#peers.slice()) {
-      const reply = await this.#requestAt(peer, method, path, body);
-      if (reply !== undefined && (reply.status < 300 || reply.status === 404)) {
+      const response = await this.#requestAt(peer, method, path, body);
+      if (response !== undefined && (response.status < 300 || response.status === 404)) {
         this.failure = undefined;
-        return reply;
+        return response;
       }
-      isDenied ||= reply?.status === 403;
+      isDenied ||= response?.status === 403;
       this.#peers.push(...this.#peers.splice(0, 1));
     }
     this.failure = isDenied ? 'denied' : 'unavailable';

@@ -45,11 +45,11 @@ export async function checkRemoteCustodianPrerequisites(
   { kind, script, findings }: RemoteCheck,
 ): Promise<readonly PreflightFinding[]> {
   if (kind.remoteNeeds === undefined) return [];
-  const surveys = await fetchClusterStatus(run);
-  const needs = kind.remoteNeeds(script, surveys.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
+  const statuses = await fetchClusterStatus(run);
+  const needs = kind.remoteNeeds(script, statuses.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
   if (needs === undefined) return [];
   const custodians = listCeremonyScriptCustodians(script);
-  const signing = findings.some(({ code }) => code === SSH_KEYS_CHECK_CODE)
+  const signingFindings = findings.some(({ code }) => code === SSH_KEYS_CHECK_CODE)
     ? []
     : [
         ...(needs.usesRoster ? checkHolders(run, findings) : []),
@@ -58,21 +58,21 @@ export async function checkRemoteCustodianPrerequisites(
   if (run.cluster.namespace !== undefined) {
     const problem =
       "a namespace accepts shares only with a Vault token, and quorate issues custodians' tokens automatically only for ceremonies of the whole cluster";
-    return [...signing, failedCheck(TICKETS_CHECK_CODE, problem, MANUAL_TICKETS_HINT)];
+    return [...signingFindings, failedCheck(TICKETS_CHECK_CODE, problem, MANUAL_TICKETS_HINT)];
   }
-  if (needs.operation === undefined) return signing;
-  const active = surveys.find(({ state }) => state === 'active')?.peer;
+  if (needs.operation === undefined) return signingFindings;
+  const active = statuses.find(({ state }) => state === 'active')?.peer;
   // Retrying rejected credentials could lock the user out.
   if (active === undefined || hasFailed(findings, 'login')) {
     return [
-      ...signing,
+      ...signingFindings,
       preflightNotice(
         TICKETS_CHECK_CODE,
         'Tickets (Vault tokens for custodians) were not checked: that needs an active node and working credentials.',
       ),
     ];
   }
-  return [...signing, await checkTickets(run, active, needs.operation, custodians)];
+  return [...signingFindings, await checkTickets(run, active, needs.operation, custodians)];
 }
 
 const hasFailed = (findings: readonly PreflightFinding[], code: string): boolean =>
@@ -81,7 +81,7 @@ const hasFailed = (findings: readonly PreflightFinding[], code: string): boolean
 function checkHolders(run: PreflightContext, findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
   if (hasFailed(findings, 'roster')) return [];
   const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
-  const found =
+  const keyFindings =
     run.roster === undefined
       ? [
           failedCheck(
@@ -94,7 +94,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
   // Use the error code `roster-invalid`, as the creation of an invitation does when no holder has an SSH key.
   const isOnlyCause =
     !findings.some(isErrorFinding) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
-  return isOnlyCause ? found.map((one) => ({ ...one, error: 'roster-invalid' })) : found;
+  return isOnlyCause ? keyFindings.map((one) => ({ ...one, error: 'roster-invalid' })) : keyFindings;
 }
 
 async function checkTickets(
@@ -103,15 +103,15 @@ async function checkTickets(
   operation: ProductSpecificEndpointName,
   custodians: readonly Custodian[],
 ): Promise<PreflightFinding> {
-  let role: CustodianTokenSetupProblem | undefined;
+  let roleProblem: CustodianTokenSetupProblem | undefined;
   try {
     if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
       return passedCheck(TICKETS_CHECK_CODE, 'custodians need no token: the server accepts their shares without one');
     }
-    role = await withPeerSession(run, active, (session) => findCustodianTokenRoleProblem(session, run.signal));
+    roleProblem = await withPeerSession(run, active, (session) => findCustodianTokenRoleProblem(session, run.signal));
   } catch (error) {
     rethrowUnexpected(error);
-    role = {
+    roleProblem = {
       problem: `cannot check the token role that issues custodians' Vault tokens (tickets): ${error.message}`,
       fix: CUSTODIAN_TOKEN_SETUP_HINT,
     };
@@ -119,17 +119,20 @@ async function checkTickets(
   const keys = await findCustodianTokenEncryptionKeys(run, custodians);
   const { shares = [], threshold = 1 } = run.roster ?? {};
   const names = new Set([...shares.map(({ holder }) => holder), ...custodians.map(({ name }) => name)]);
-  const without = [...names].filter((name) => !keys.has(name));
-  const missing = without.length === 0 ? '' : `; no OpenPGP key was found for ${without.join(', ')}`;
+  const namesWithoutKey = [...names].filter((name) => !keys.has(name));
+  const missing = namesWithoutKey.length === 0 ? '' : `; no OpenPGP key was found for ${namesWithoutKey.join(', ')}`;
   // Holders without an SSH key do not count, unless too few have one: a separate finding reports that.
   const signers = shares.filter(({ ssh }) => ssh !== undefined);
   const candidates = signers.length >= threshold ? signers : shares;
-  const able = candidates.filter(({ holder }) => keys.has(holder)).length;
+  const eligibleCount = candidates.filter(({ holder }) => keys.has(holder)).length;
   const keyProblem = {
-    problem: `${able} of the ${threshold} required custodians can get a ticket (Vault token)${missing}`,
+    problem: `${eligibleCount} of the ${threshold} required custodians can get a ticket (Vault token)${missing}`,
     fix: ADD_KEYS_HINT,
   };
-  const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
+  const problems = [
+    ...(roleProblem === undefined ? [] : [roleProblem]),
+    ...(eligibleCount < threshold ? [keyProblem] : []),
+  ];
   if (problems.length === 0)
     return passedCheck(
       TICKETS_CHECK_CODE,

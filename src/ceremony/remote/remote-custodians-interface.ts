@@ -24,11 +24,11 @@ export interface RemoteCustodians {
   invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void>;
   report(progress: CeremonyInvitationProgress): Promise<void>;
   /**
-   * Returns the next line received on any channel: undefined if none arrives within `patience` milliseconds, null if
+   * Returns the next line received on any channel: undefined if none arrives within `timeoutMs` milliseconds, null if
    * the administrator stops waiting.
    * @throws QuorateError `cancelled`.
    */
-  next(patience: number): Promise<string | undefined | null>;
+  next(timeoutMs: number): Promise<string | undefined | null>;
   /**
    * Returns the fingerprint (`SHA256:...`) of the SSH key that signed the receipt; undefined if the signature is
    * invalid.

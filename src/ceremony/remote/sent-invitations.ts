@@ -17,10 +17,10 @@ export interface SentCeremonyInvitation {
 }
 
 export function listSentCeremonyInvitations(events: readonly RecordLine[]): readonly SentCeremonyInvitation[] {
-  return events.flatMap((one, index) => {
-    if (one.event !== 'check' || one.code !== INVITATION_CHECK_CODE || one.facts === undefined) return [];
+  return events.flatMap((line, index) => {
+    if (line.event !== 'check' || line.code !== INVITATION_CHECK_CODE || line.facts === undefined) return [];
     const [digest, give, step, nonce, namespace] = ['digest', 'give', 'step', 'nonce', 'namespace'].map((name) =>
-      String(one.facts?.[name] ?? ''),
+      String(line.facts?.[name] ?? ''),
     ) as [string, string, string, string, string];
     return [{ digest, give, step, nonce, namespace, index }];
   });

@@ -9,7 +9,7 @@ import type { CeremonyInvitation } from './invitation.ts';
 
 const TURN_REQUEST_PREFIX = 'quorate-ready:';
 /** The file name suffix of a turn request in a shared folder. */
-export const TURN_REQUEST_SUFFIX = '.ready';
+export const QUEUE_REQUEST_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
 /** A custodian who gets no turn for this long sends the share anyway: the channel may have failed. */

@@ -16,11 +16,11 @@ export async function writeExchangeFolderFile(folder: string, name: string, line
   const temporary = join(folder, `.${randomBytes(6).toString('hex')}.new`);
   try {
     const { mode } = await stat(folder);
-    const readers = (mode & 0o050 ? 0o040 : 0) | (mode & 0o005 ? 0o004 : 0);
+    const readBits = (mode & 0o050 ? 0o040 : 0) | (mode & 0o005 ? 0o004 : 0);
     await writeNewFileWithCallback(temporary, async (handle) => {
       await handle.writeFile(`${line}\n`);
       // Network and FAT file systems may refuse modes; their mount options decide who reads.
-      await handle.chmod(0o600 | readers).catch(() => undefined);
+      await handle.chmod(0o600 | readBits).catch(() => undefined);
     });
     await rename(temporary, path);
     return path;
@@ -33,11 +33,11 @@ export async function writeExchangeFolderFile(folder: string, name: string, line
 /** Lists the files with one of these suffixes. Returns none for an unavailable folder, such as an unmounted volume. */
 export async function listExchangeFolderFiles(
   folder: string,
-  ...endings: readonly string[]
+  ...suffixes: readonly string[]
 ): Promise<readonly string[]> {
   const names = await readdir(folder).catch(() => []);
   return names
-    .filter((name) => endings.some((ending) => name.endsWith(ending)))
+    .filter((name) => suffixes.some((suffix) => name.endsWith(suffix)))
     .sort()
     .map((name) => join(folder, name));
 }
@@ -45,11 +45,11 @@ export async function listExchangeFolderFiles(
 /** Reads a message file. Returns undefined if it is still being copied, is missing, or is not a regular text file. */
 export async function readExchangeFolderFile(path: string): Promise<string | undefined> {
   try {
-    const file = await stat(path);
+    const stats = await stat(path);
     // Reading a named pipe would block.
-    if (!file.isFile()) return undefined;
+    if (!stats.isFile()) return undefined;
     const text = await readTextFile(path);
-    return text.endsWith('\n') || Date.now() - file.mtimeMs > SETTLED_AFTER_MS ? text : undefined;
+    return text.endsWith('\n') || Date.now() - stats.mtimeMs > SETTLED_AFTER_MS ? text : undefined;
   } catch (error) {
     if (isQuorateError(error) || isFileSystemError(error)) return undefined;
     throw error;

@@ -15,10 +15,10 @@ export function encodePasteableMessage(kind: string, text: string): string {
 /** Decodes such a line, ignoring whitespace added by pasting. Returns undefined if the line is not valid. */
 export function decodePasteableMessage(kind: string, line: string): string | undefined {
   if (line.length > MAX_LINE_CHARACTERS) return undefined;
-  const [, packed] = new RegExp(`^${kind}:([A-Za-z0-9_-]+)$`).exec(line.replaceAll(/\s/g, '')) ?? [];
-  if (packed === undefined) return undefined;
+  const [, payload] = new RegExp(`^${kind}:([A-Za-z0-9_-]+)$`).exec(line.replaceAll(/\s/g, '')) ?? [];
+  if (payload === undefined) return undefined;
   try {
-    const bytes = inflateRawSync(Buffer.from(packed, 'base64url'), { maxOutputLength: MAX_DECODED_BYTES });
+    const bytes = inflateRawSync(Buffer.from(payload, 'base64url'), { maxOutputLength: MAX_DECODED_BYTES });
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
     return undefined;

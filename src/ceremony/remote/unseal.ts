@@ -36,36 +36,36 @@ export async function unsealRemotely(
   options: UnsealOptions,
 ): Promise<readonly UnsealFailure[]> {
   const { set, wants = () => undefined } = options;
-  const all = [...peers, ...(options.absent ?? [])].map(({ peer }) => peer);
-  const survey = (): Promise<readonly PeerStatus[]> => fetchPeerStatuses(all, { signal: run.signal });
+  const allPeers = [...peers, ...(options.absent ?? [])].map(({ peer }) => peer);
+  const fetchStatuses = (): Promise<readonly PeerStatus[]> => fetchPeerStatuses(allPeers, { signal: run.signal });
   let stopped = false;
   // Peers that reached their threshold and began to join. They get no further invitation.
-  const opening = new Set<string>();
-  for (let waited = 0; !stopped;) {
-    const surveys = await survey();
-    const sealed = surveys.filter(
+  const joiningPeers = new Set<string>();
+  for (let waitedMs = 0; !stopped;) {
+    const statuses = await fetchStatuses();
+    const sealed = statuses.filter(
       ({ peer, state, seal }) =>
         state === 'sealed' &&
-        !opening.has(peer.name) &&
+        !joiningPeers.has(peer.name) &&
         seal !== undefined &&
         !isRemovedFromRaft({ seal }) &&
         wants(seal) === undefined,
     );
     if (sealed.length === 0) {
       // Wait only for peers that this ceremony has seen. Those unreachable from the start are reported as failures.
-      const joining = surveys.some(
+      const hasUninitialisedPeer = statuses.some(
         ({ peer, state }) => state === 'uninitialised' && peers.some((one) => one.peer === peer),
       );
-      if (!joining || waited > RAFT_JOIN_TIMEOUT_MS) break;
+      if (!hasUninitialisedPeer || waitedMs > RAFT_JOIN_TIMEOUT_MS) break;
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
-      waited += POLL_INTERVAL_MS;
+      waitedMs += POLL_INTERVAL_MS;
       continue;
     }
     const names = sealed.map(({ peer }) => peer.name);
     const { kind, receipts } = await collectRemoteShares(run, remote, {
       task: { give: 'unseal', nonce: await chooseUnsealNonce(run, sealed), peers: names },
       set,
-      look: createUnsealProgressPoller(survey, names, RAFT_JOIN_TIMEOUT_MS),
+      look: createUnsealProgressPoller(fetchStatuses, names, RAFT_JOIN_TIMEOUT_MS),
     }).catch(async (error: unknown) => {
       if (isQuorateError(error, 'deadline-passed')) await resetUnsealProgress(run, sealed);
       throw error;
@@ -75,21 +75,22 @@ export async function unsealRemotely(
       run.people.say('  The submitted shares did not unseal the peers; unseal progress was reset.');
     }
     if (kind === 'over') {
-      for (const { peer, answer } of receipts.flatMap(({ said }) => said)) if (answer === 'opening') opening.add(peer);
+      for (const { peer, answer } of receipts.flatMap(({ said }) => said))
+        if (answer === 'opening') joiningPeers.add(peer);
     }
     stopped = kind === 'nobody';
   }
-  const surveys = await survey();
+  const surveys = await fetchStatuses();
   await reportSurplusShares(run, surveys);
-  return surveys.filter((one) => !isPeerUnsealed(one)).map((one) => describeStillSealedPeer(one, wants, opening));
+  return surveys.filter((one) => !isPeerUnsealed(one)).map((one) => describeStillSealedPeer(one, wants, joiningPeers));
 }
 
 /**
  * Reports surplus shares. A share that reaches a joining peer stays in its memory, and an unsealed peer refuses a
  * reset.
  */
-async function reportSurplusShares(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<void> {
-  for (const { peer } of surveys.filter((one) => isPeerUnsealed(one) && (one.seal?.progress ?? 0) > 0)) {
+async function reportSurplusShares(run: CeremonyContext, statuses: readonly PeerStatus[]): Promise<void> {
+  for (const { peer } of statuses.filter((one) => isPeerUnsealed(one) && (one.seal?.progress ?? 0) > 0)) {
     const text = `${peer.name} is unsealed but still holds a surplus share in memory: restart it to clear the share`;
     await run.record({ event: 'note', text });
     run.people.say(`  ${text}`);
@@ -101,13 +102,13 @@ async function reportSurplusShares(run: CeremonyContext, surveys: readonly PeerS
  * one.
  */
 async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStatus[]): Promise<string> {
-  const standing = findResumableOperationNonce(run, 'unseal');
+  const previousNonce = findResumableOperationNonce(run, 'unseal');
   const counted = Math.max(...sealed.map(({ seal }) => seal?.progress ?? 0));
-  if (standing !== undefined && counted > 0) {
-    const kept = (await loadCustodianReceiptsFromRecord(run)).filter(
-      (one) => one.nonce === standing && mayShareCountTowardThreshold(one),
+  if (previousNonce !== undefined && counted > 0) {
+    const receipts = (await loadCustodianReceiptsFromRecord(run)).filter(
+      (one) => one.nonce === previousNonce && mayShareCountTowardThreshold(one),
     );
-    if (kept.length <= counted) return standing;
+    if (receipts.length <= counted) return previousNonce;
     run.people.say(
       '  The peers count fewer submitted shares than the custodians reported. All shares must be submitted again to the sealed peers.',
     );
@@ -116,46 +117,46 @@ async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStat
 }
 
 function describeStillSealedPeer(
-  survey: PeerStatus,
+  status: PeerStatus,
   wants: ShareCountCheck,
-  opening: ReadonlySet<string>,
+  joiningPeers: ReadonlySet<string>,
 ): UnsealFailure {
-  const { peer, state, seal } = survey;
-  if (isRemovedFromRaft(survey)) return { peer: peer.name, why: describePeerState(survey), cause: 'removed' };
-  if (state === 'sealed' && opening.has(peer.name))
+  const { peer, state, seal } = status;
+  if (isRemovedFromRaft(status)) return { peer: peer.name, why: describePeerState(status), cause: 'removed' };
+  if (state === 'sealed' && joiningPeers.has(peer.name))
     return { peer: peer.name, why: RAFT_JOIN_STALLED_MESSAGE, cause: 'join-stalled' };
-  const odd = state === 'sealed' && seal !== undefined ? wants(seal) : undefined;
-  return odd === undefined
-    ? { peer: peer.name, why: describePeerState(survey) }
-    : { peer: peer.name, why: odd, otherShares: true };
+  const mismatch = state === 'sealed' && seal !== undefined ? wants(seal) : undefined;
+  return mismatch === undefined
+    ? { peer: peer.name, why: describePeerState(status) }
+    : { peer: peer.name, why: mismatch, otherShares: true };
 }
 
 /**
- * Returns a poller that reports `over` when all named peers are unsealed, or some remain sealed `patience` milliseconds
+ * Returns a poller that reports `over` when all named peers are unsealed, or some remain sealed `timeoutMs` milliseconds
  * after enough shares were submitted.
  */
 export function createUnsealProgressPoller(
-  survey: () => Promise<readonly PeerStatus[]>,
+  fetchStatuses: () => Promise<readonly PeerStatus[]>,
   names: readonly string[],
-  patience: number,
-): (held: readonly CustodianReceiptBody[]) => Promise<ShareCollectionStatus> {
-  let [top, receipts, last] = [0, 0, Date.now()];
-  return async (held) => {
-    const asked = (await survey()).filter(({ peer }) => names.includes(peer.name));
-    const needed = Math.max(...asked.map(({ seal }) => seal?.threshold ?? 0));
-    const progress = Math.max(0, ...asked.map((one) => (isPeerUnsealed(one) ? needed : (one.seal?.progress ?? 0))));
+  timeoutMs: number,
+): (received: readonly CustodianReceiptBody[]) => Promise<ShareCollectionStatus> {
+  let [maxCounted, receiptCount, lastProgressAt] = [0, 0, Date.now()];
+  return async (received) => {
+    const statuses = (await fetchStatuses()).filter(({ peer }) => names.includes(peer.name));
+    const needed = Math.max(...statuses.map(({ seal }) => seal?.threshold ?? 0));
+    const progress = Math.max(0, ...statuses.map((one) => (isPeerUnsealed(one) ? needed : (one.seal?.progress ?? 0))));
     // A joining Raft follower reports 0 after its last share, so only a receipt shows that a set was rejected.
-    const counted = Math.max(top, progress);
-    const given = held.filter(mayShareCountTowardThreshold).length;
-    if (counted > top || given > receipts) last = Date.now();
-    [top, receipts] = [counted, given];
+    const counted = Math.max(maxCounted, progress);
+    const submitted = received.filter(mayShareCountTowardThreshold).length;
+    if (counted > maxCounted || submitted > receiptCount) lastProgressAt = Date.now();
+    [maxCounted, receiptCount] = [counted, submitted];
     // A restarted peer has lost its unseal progress, and needs another invitation.
-    const stuck = given >= needed && Date.now() - last > patience;
+    const isStalled = submitted >= needed && Date.now() - lastProgressAt > timeoutMs;
     return {
       counted,
       needed,
-      over: asked.every(isPeerUnsealed) || stuck,
-      peers: asked.map((one) => ({ name: one.peer.name, status: describePeerState(one) })),
+      over: statuses.every(isPeerUnsealed) || isStalled,
+      peers: statuses.map((one) => ({ name: one.peer.name, status: describePeerState(one) })),
     };
   };
 }

@@ -24,18 +24,18 @@ export function verifyCustodianReceipt(
   run: Pick<CeremonyContext, 'events' | 'cluster'>,
   invitation: CeremonyInvitation,
   signers: readonly AuthorisedReceiptSigner[],
-  held: readonly CustodianReceiptBody[],
+  received: readonly CustodianReceiptBody[],
   { body }: CustodianReceipt,
   key: string | undefined,
 ): AuthorisedReceiptSigner {
   const signer = signers.find(({ ssh }) => ssh !== undefined && ssh === key);
   if (key === undefined || signer?.holder !== body.custodian) {
-    const whose = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
+    const signerName = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
     throw new QuorateError(
       'signature-invalid',
       key === undefined
         ? `the receipt in the name of ${body.custodian} has an invalid signature`
-        : `the receipt in the name of ${body.custodian} was signed by ${whose}`,
+        : `the receipt in the name of ${body.custodian} was signed by ${signerName}`,
       { hint: 'Call the custodian. They must sign receipts with the SSH key listed for them in the custodian roster.' },
     );
   }
@@ -55,7 +55,7 @@ export function verifyCustodianReceipt(
       },
     );
   }
-  if (held.some(({ custodian }) => custodian === body.custodian)) {
+  if (received.some(({ custodian }) => custodian === body.custodian)) {
     throw new QuorateError('receipt-duplicate', `${body.custodian}'s receipt was already received`, {
       hint: "Each custodian's signed receipt counts only once. Wait for the next custodian.",
     });
@@ -74,9 +74,10 @@ export function isReceiptForEarlierInvitation(
   { body, bytes }: CustodianReceipt,
   key: string | undefined,
 ): boolean {
-  const now = body.nonce === task.nonce && body.round === round;
-  const mine = body.ceremony === invitation.ceremony && body.script === hashCeremonyScriptInInvitation(invitation);
-  if (now || !mine || !matchesSentInvitation(run, body)) return false;
+  const isCurrent = body.nonce === task.nonce && body.round === round;
+  const isSameCeremony =
+    body.ceremony === invitation.ceremony && body.script === hashCeremonyScriptInInvitation(invitation);
+  if (isCurrent || !isSameCeremony || !matchesSentInvitation(run, body)) return false;
   const digest = sha256(bytes);
   if (run.events.some((one) => one.event === 'receipt' && one.digest === digest)) return false;
   return key !== undefined && signers.some(({ holder, ssh }) => ssh === key && holder === body.custodian);

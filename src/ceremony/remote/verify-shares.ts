@@ -25,7 +25,7 @@ export async function verifySharesRemotely(
   const { receipts } = await collectRemoteShares(run, remote, {
     task: { give: 'nothing', nonce: randomBytes(16).toString('hex') },
     set,
-    look: (held) => Promise.resolve(countReceipts(held, threshold)),
+    look: (received) => Promise.resolve(countReceipts(received, threshold)),
   });
   return new Map(receipts.map(({ x, custodian }) => [x, custodian]));
 }
@@ -44,20 +44,20 @@ export async function collectRemoteDecryptionProofs(
   issued: readonly EncryptedShareToVerify[],
   accept: (proof: CustodianReceiptBody & { readonly proof: object }) => Promise<void>,
 ): Promise<void> {
-  const left = new Map(issued.map((one) => [one.name, one]));
+  const remaining = new Map(issued.map((one) => [one.name, one]));
   // A receipt identifies the decrypted message, so one for an invitation from before an interruption still counts.
-  let standing = findResumableOperationNonce(run, 'proof');
-  while (left.size > 0) {
-    const open = [...left.values()];
-    const signers: readonly AuthorisedReceiptSigner[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
+  let previousNonce = findResumableOperationNonce(run, 'proof');
+  while (remaining.size > 0) {
+    const pending = [...remaining.values()];
+    const signers: readonly AuthorisedReceiptSigner[] = pending.map(({ name, ssh }) => ({ holder: name, ssh }));
     const seen = new Set<string>();
-    const nonce = standing ?? randomBytes(16).toString('hex');
-    standing = undefined;
+    const nonce = previousNonce ?? randomBytes(16).toString('hex');
+    previousNonce = undefined;
     const { kind } = await collectRemoteShares(run, remote, {
       task: {
         give: 'proof',
         nonce,
-        messages: open.map(({ name, ciphertext, single }) => ({
+        messages: pending.map(({ name, ciphertext, single }) => ({
           holder: name,
           ciphertext: Buffer.from(ciphertext).toString('base64'),
           single,
@@ -65,13 +65,13 @@ export async function collectRemoteDecryptionProofs(
       },
       set: { name: 'the new shares' },
       signers,
-      generation: open[0]?.generation,
-      look: async (held) => {
-        for (const receipt of held) {
+      generation: pending[0]?.generation,
+      look: async (received) => {
+        for (const receipt of received) {
           const { custodian, proof } = receipt;
           if (seen.has(custodian)) continue;
           seen.add(custodian);
-          const message = left.get(custodian)?.ciphertext;
+          const message = remaining.get(custodian)?.ciphertext;
           if (proof === undefined || message === undefined || proof.ciphertext !== sha256(message)) {
             run.people.say(
               `  ${custodian}'s proof of decryption is not for the encrypted share that was issued to them.`,
@@ -79,17 +79,17 @@ export async function collectRemoteDecryptionProofs(
             continue;
           }
           await accept({ ...receipt, proof });
-          left.delete(custodian);
+          remaining.delete(custodian);
         }
-        return countReceipts(held, open.length);
+        return countReceipts(received, pending.length);
       },
     });
     if (kind === 'nobody') return;
   }
 }
 
-function countReceipts(held: readonly CustodianReceiptBody[], needed: number): ShareCollectionStatus {
-  return { counted: held.length, needed, over: held.length >= needed, peers: [] };
+function countReceipts(received: readonly CustodianReceiptBody[], needed: number): ShareCollectionStatus {
+  return { counted: received.length, needed, over: received.length >= needed, peers: [] };
 }
 
 /** An issued share whose holder must prove that they can decrypt it. */

@@ -39,20 +39,21 @@ export async function startRootGeneration(
   otp: Secret,
 ): Promise<RootGenerationStatus> {
   const path = await attemptPath(session);
-  const reply = await recordKeyOperationStart(run, 'root-token', async () => {
-    const answer = await requestKeyOperationStart(session, path, { otp }).catch(async (error: unknown) => {
+  const response = await recordKeyOperationStart(run, 'root-token', async () => {
+    const startResponse = await requestKeyOperationStart(session, path, { otp }).catch(async (error: unknown) => {
       if (!isQuorateError(error)) throw error;
       const { started, nonce, progress } = await readRootGenerationStatus(session);
       if (started && wasKeyOperationStartedByCeremony(run.events, nonce, progress))
         await cancelRootGeneration(session, nonce);
       throw error;
     });
-    if (isKeyOperationAlreadyInProgress(answer)) throw createRootGenerationConflictError();
-    return answer;
+    if (isKeyOperationAlreadyInProgress(startResponse)) throw createRootGenerationConflictError();
+    return startResponse;
   });
-  const status = parseAttemptStatus(session, path, reply);
-  const { otp: other, pgp_fingerprint: key } = getResponseData(reply);
-  const ours = status.started && status.nonce !== '' && (other ?? '') === '' && (key ?? '') === '';
+  const status = parseAttemptStatus(session, path, response);
+  const { otp: serverOtp, pgp_fingerprint: pgpFingerprint } = getResponseData(response);
+  const isAsRequested =
+    status.started && status.nonce !== '' && (serverOtp ?? '') === '' && (pgpFingerprint ?? '') === '';
   await run.record({
     event: 'request',
     peer: session.peer.name,
@@ -60,11 +61,11 @@ export async function startRootGeneration(
     expected: { started: true },
     actual: { started: status.started, nonce: status.nonce, required: status.required },
   });
-  if (ours) {
+  if (isAsRequested) {
     await recordResponseAuditHmacs(run, session, {
       purpose: 'generate-root',
       nonce: status.nonce,
-      replyText: reply.text,
+      replyText: response.text,
     });
     return status;
   }
@@ -81,8 +82,8 @@ export async function cancelRootGeneration(session: PeerSession, nonce: string):
 }
 
 export function createRootGenerationConflictError(status?: RootGenerationStatus): QuorateError {
-  const which = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares submitted)`;
-  return new QuorateError('ceremony-locked', `another root token generation is in progress${which}`, {
+  const details = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares submitted)`;
+  return new QuorateError('ceremony-locked', `another root token generation is in progress${details}`, {
     hint: "Find out who started that attempt: a share submitted now would count towards that person's root token. Cancel the attempt, then resume.",
   });
 }
@@ -91,20 +92,20 @@ async function attemptPath(session: PeerSession): Promise<string> {
   return readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
 }
 
-function parseAttemptStatus(session: PeerSession, path: string, reply: VaultResponse): RootGenerationStatus {
-  if (reply.status === 403) {
+function parseAttemptStatus(session: PeerSession, path: string, response: VaultResponse): RootGenerationStatus {
+  if (response.status === 403) {
     throw new QuorateError('denied', `permission denied on ${path}`, {
       hint: `Grant the token's policy create, read, update and delete on ${path}.`,
     });
   }
   // Not an authentication error: OpenBao 2.5.3 to 2.5.5 have only this path, and disable it unless a listener enables
   // it.
-  if (reply.status === 405) {
+  if (response.status === 405) {
     throw new QuorateError('server-unsupported', `${path} is disabled on the server`, {
       hint: 'Upgrade to OpenBao 2.6 or later, which supports authenticated root token generation. Until then, disable_unauthed_generate_root_endpoints = false enables the path for every client of a listener.',
     });
   }
-  if (reply.status !== 200) throw toResponseError(session.peer.name, path, reply);
-  const { otp_length: length } = getResponseData(reply);
-  return { ...parseKeyOperationStatus(reply), otpLength: typeof length === 'number' ? length : 26 };
+  if (response.status !== 200) throw toResponseError(session.peer.name, path, response);
+  const { otp_length: otpLength } = getResponseData(response);
+  return { ...parseKeyOperationStatus(response), otpLength: typeof otpLength === 'number' ? otpLength : 26 };
 }

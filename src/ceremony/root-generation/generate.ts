@@ -75,9 +75,9 @@ async function tryOnce(
   options: SharePromptOptions,
 ): Promise<ActiveRootToken | Restart> {
   const { session } = leadership;
-  const left = await readRootGenerationStatus(session);
-  if (left.started) await cancelLeftoverRootGeneration(run, session, left);
-  const otp = generateOtp(left.otpLength);
+  const existing = await readRootGenerationStatus(session);
+  if (existing.started) await cancelLeftoverRootGeneration(run, session, existing);
+  const otp = generateOtp(existing.otpLength);
   let nonce: string | undefined;
   try {
     const attempt = await startRootGeneration(run, session, otp).catch(toRestartOrThrow);
@@ -106,19 +106,19 @@ async function tryOnce(
 export async function cancelLeftoverRootGeneration(
   run: CeremonyContext,
   session: PeerSession,
-  left: RootGenerationStatus,
+  existing: RootGenerationStatus,
 ): Promise<void> {
-  const own = wasKeyOperationStartedByCeremony(run.events, left.nonce, left.progress);
-  if (!own) {
-    const held = { peer: session.peer, what: 'a root token generation', ...left };
-    if (!(await confirmCancelOperation(run, held))) throw createRootGenerationConflictError(left);
+  const isOwnAttempt = wasKeyOperationStartedByCeremony(run.events, existing.nonce, existing.progress);
+  if (!isOwnAttempt) {
+    const pending = { peer: session.peer, what: 'a root token generation', ...existing };
+    if (!(await confirmCancelOperation(run, pending))) throw createRootGenerationConflictError(existing);
   }
-  await cancelRootGeneration(session, left.nonce);
-  const whose = own
+  await cancelRootGeneration(session, existing.nonce);
+  const description = isOwnAttempt
     ? "this ceremony's own attempt"
     : 'an attempt started outside this ceremony (the administrator confirmed the cancellation)';
-  await run.record({ event: 'note', text: `cancelled ${whose} with nonce ${left.nonce}` });
-  if (own) await run.record({ event: 'operation.gone', peer: session.peer.name, nonce: left.nonce });
+  await run.record({ event: 'note', text: `cancelled ${description} with nonce ${existing.nonce}` });
+  if (isOwnAttempt) await run.record({ event: 'operation.gone', peer: session.peer.name, nonce: existing.nonce });
 }
 
 /** Collects shares until there is a token, or the attempt is gone. */
@@ -176,26 +176,26 @@ async function decodeAndVerifyToken(
   }
 }
 
-/** Cancels the attempt, even after Ctrl-C. With `sweep`, also revokes any token that the last share generated. */
+/** Cancels the attempt, even after Ctrl-C. With `revokeOrphans`, also revokes any token that the last share generated. */
 async function cleanUpAttempt(
-  interrupted: CeremonyContext,
+  context: CeremonyContext,
   leadership: ActiveNodeSession,
   nonce: string,
-  sweep: boolean,
+  revokeOrphans: boolean,
 ): Promise<void> {
-  const run = createUninterruptibleContext(interrupted);
+  const run = createUninterruptibleContext(context);
   try {
     const cancelled = await cancelRootGeneration(leadership.session, nonce);
     // A peer that is no longer the leader forwards the request, so its own attempt may remain.
-    const own = await leadership.check(run).then(() => true, falseOnQuorateError);
-    if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
+    const isStillLeader = await leadership.check(run).then(() => true, falseOnQuorateError);
+    if (isStillLeader) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
     // An attempt that was still in progress generated no token. If root tokens were counted, their list is better
     // evidence.
-    const uncounted =
+    const hasNoBaseline =
       mayHaveUnrevokedRootToken(run) &&
       (getPreexistingRootTokenAccessors(run) === undefined || isRunningWithoutToken(run));
-    if (cancelled && own && uncounted) await recordNoLostRootToken(run);
-    if (sweep) await revokeOrphanedRootTokens(run);
+    if (cancelled && isStillLeader && hasNoBaseline) await recordNoLostRootToken(run);
+    if (revokeOrphans) await revokeOrphanedRootTokens(run);
   } catch (error) {
     // The original error is more useful, and a resume repeats the clean-up.
     if (!isQuorateError(error)) throw error;
@@ -216,13 +216,13 @@ function toRestartOrThrow(error: unknown): Restart {
   throw error;
 }
 
-async function reportRestart(run: CeremonyContext, why: string): Promise<void> {
+async function reportRestart(run: CeremonyContext, reason: string): Promise<void> {
   await run.record({
     event: 'exception',
     expected: 'the active node does not change during root token generation',
-    happened: why,
+    happened: reason,
     decision: 'restarted with a new nonce; all shares are submitted again',
     by: 'quorate',
   });
-  run.people.say(`${why}. The shares submitted so far no longer count. Restarting with a new nonce.`);
+  run.people.say(`${reason}. The shares submitted so far no longer count. Restarting with a new nonce.`);
 }

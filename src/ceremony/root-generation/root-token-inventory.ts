@@ -30,30 +30,30 @@ const LOOKUP_ACCESSOR_PATH = endpointPath('tokenLookupAccessor');
  */
 export async function listRootTokens(session: PeerSession, signal?: AbortSignal): Promise<readonly RootTokenInfo[]> {
   const accessors = await listAccessors(session);
-  const found: RootTokenInfo[] = [];
+  const tokens: RootTokenInfo[] = [];
   for (let start = 0; start < accessors.length; start += MAX_CONCURRENT_LOOKUPS) {
-    const looked = await Promise.all(
+    const batch = await Promise.all(
       accessors.slice(start, start + MAX_CONCURRENT_LOOKUPS).map((one) => lookUp(session, one, signal)),
     );
-    found.push(...looked.filter((one) => one !== undefined));
+    tokens.push(...batch.filter((one) => one !== undefined));
   }
-  return found;
+  return tokens;
 }
 
 /** Uses GET with `list=true`, which both products treat as LIST: not every proxy supports the LIST method. */
 async function listAccessors(session: PeerSession): Promise<readonly string[]> {
   const path = listPath('tokenAccessors');
-  const reply = await session.request('GET', path, undefined, { query: { list: 'true' } });
-  const { keys } = getResponseData(reply);
-  if (reply.status === 200 && Array.isArray(keys)) return keys.map(String);
+  const response = await session.request('GET', path, undefined, { query: { list: 'true' } });
+  const { keys } = getResponseData(response);
+  if (response.status === 200 && Array.isArray(keys)) return keys.map(String);
   // A namespace without tokens returns 404 (OpenBao 2.7.2).
-  if (reply.status === 404 && reply.errors.length === 0) return [];
-  if (reply.status === 403) {
+  if (response.status === 404 && response.errors.length === 0) return [];
+  if (response.status === 403) {
     throw new QuorateError('denied', 'permission denied to list token accessors', {
       hint: `Grant the token's policy list and sudo on ${path}.`,
     });
   }
-  throw new QuorateError('server-error', `cannot list ${path}: status ${reply.status}`);
+  throw new QuorateError('server-error', `cannot list ${path}: status ${response.status}`);
 }
 
 async function lookUp(
@@ -61,30 +61,30 @@ async function lookUp(
   accessor: string,
   signal?: AbortSignal,
 ): Promise<RootTokenInfo | undefined> {
-  const reply = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, { signal });
-  if (reply.status === 403) {
+  const response = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, { signal });
+  if (response.status === 403) {
     // A server that stopped or lost its followers between two writes can leave an accessor without a token. Its lookup
     // returns `bad token`, or the same `permission denied` as for a missing capability (OpenBao 2.7.2).
-    if (reply.errors.some((line) => line.includes('bad token')) || (await mayLookUp(session))) return undefined;
+    if (response.errors.some((line) => line.includes('bad token')) || (await mayLookUp(session))) return undefined;
     throw new QuorateError('denied', 'permission denied to look up tokens by accessor', {
       hint: `Grant the token's policy create and update on ${LOOKUP_ACCESSOR_PATH}.`,
     });
   }
   // The token expired or was revoked after the listing: 400 `invalid accessor` (OpenBao and Vault).
   if (
-    reply.status === 404 ||
-    (reply.status === 400 && reply.errors.some((line) => line.includes('invalid accessor')))
+    response.status === 404 ||
+    (response.status === 400 && response.errors.some((line) => line.includes('invalid accessor')))
   ) {
     return undefined;
   }
-  if (reply.status !== 200) {
+  if (response.status !== 200) {
     throw new QuorateError(
       'server-error',
-      `cannot look up a token by accessor (status ${reply.status}): it may be a root token`,
+      `cannot look up a token by accessor (status ${response.status}): it may be a root token`,
       { hint: 'Resume the ceremony when the server responds again.' },
     );
   }
-  const { policies, path, creation_time: seconds } = getResponseData(reply);
+  const { policies, path, creation_time: seconds } = getResponseData(response);
   if (!Array.isArray(policies) || !policies.includes('root')) return undefined;
   // In a namespace, the path is `namespaces/UUID/auth/token/root` (OpenBao 2.7.2).
   const generated = typeof path === 'string' && /^(namespaces\/[^/]+\/)?auth\/token\/root$/.test(path);
@@ -93,9 +93,9 @@ async function lookUp(
 
 /** Reports whether the session's capabilities allow lookups by accessor. */
 async function mayLookUp(session: PeerSession): Promise<boolean> {
-  const reply = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOKUP_ACCESSOR_PATH] });
-  const list = reply.status === 200 ? getResponseData(reply)[LOOKUP_ACCESSOR_PATH] : undefined;
-  return Array.isArray(list) && (list.includes('root') || list.includes('update'));
+  const response = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOKUP_ACCESSOR_PATH] });
+  const capabilities = response.status === 200 ? getResponseData(response)[LOOKUP_ACCESSOR_PATH] : undefined;
+  return Array.isArray(capabilities) && (capabilities.includes('root') || capabilities.includes('update'));
 }
 
 /** Records the existing root tokens, so that new ones can be identified later. */
@@ -136,10 +136,10 @@ export async function recordRootTokenCount(
 export function getPreexistingRootTokenAccessors(
   run: Pick<CeremonyContext, 'events'>,
 ): ReadonlySet<string> | undefined {
-  const [counted] = findRecordedChecks(run.events, ROOT_TOKENS_BEFORE_CHECK);
-  if (counted === undefined) return undefined;
+  const [check] = findRecordedChecks(run.events, ROOT_TOKENS_BEFORE_CHECK);
+  if (check === undefined) return undefined;
   return new Set(
-    Object.entries(counted.facts ?? {}).flatMap(([key, value]) =>
+    Object.entries(check.facts ?? {}).flatMap(([key, value]) =>
       key.startsWith('accessor') && typeof value === 'string' ? [value] : [],
     ),
   );
@@ -150,18 +150,22 @@ export function getPreexistingRootTokenAccessors(
  * @throws QuorateError `server-error` if it is still listed; `denied`.
  */
 export async function revokeByAccessor(run: CeremonyContext, session: PeerSession, accessor: string): Promise<void> {
-  let said = 'no response';
+  let outcome = 'no response';
   try {
-    const reply = await session.request(...apiCall('tokenRevokeAccessor'), { accessor });
-    said = reply.status.toString();
+    const response = await session.request(...apiCall('tokenRevokeAccessor'), { accessor });
+    outcome = response.status.toString();
   } catch (error) {
     if (!isNoResponseError(error)) throw error;
   }
-  const left = await listAccessors(session);
-  if (left.includes(accessor)) {
-    throw new QuorateError('server-error', `the root token with accessor ${accessor} could not be revoked (${said})`, {
-      hint: `Resume the ceremony, or revoke it with a privileged token: ${getVaultCliName()} token revoke -accessor.`,
-    });
+  const remaining = await listAccessors(session);
+  if (remaining.includes(accessor)) {
+    throw new QuorateError(
+      'server-error',
+      `the root token with accessor ${accessor} could not be revoked (${outcome})`,
+      {
+        hint: `Resume the ceremony, or revoke it with a privileged token: ${getVaultCliName()} token revoke -accessor.`,
+      },
+    );
   }
   await run.record({
     event: 'token.revoked',
@@ -170,7 +174,7 @@ export async function revokeByAccessor(run: CeremonyContext, session: PeerSessio
   });
 }
 
-export const isFinalGenerateRootShareEvent = (one: RecordLine): boolean =>
+export const isFinalShareEvent = (one: RecordLine): boolean =>
   one.event === 'last-share.sending' && one.operation === 'root-token';
 
 /** Records that the final share is about to be sent, so that a lost response is detectable even after a crash. */
@@ -180,16 +184,16 @@ export async function recordFinalGenerateRootShare(run: CeremonyContext): Promis
 
 /** Reports whether this ceremony ever submitted a share that may have generated a token. */
 export function wasFinalGenerateRootShareSubmitted(run: Pick<CeremonyContext, 'events'>): boolean {
-  return run.events.some(isFinalGenerateRootShareEvent);
+  return run.events.some(isFinalShareEvent);
 }
 
 /** Reports whether a final share was sent and has been neither voided nor followed by a revocation. */
 export function mayHaveUnrevokedRootToken(run: Pick<CeremonyContext, 'events'>): boolean {
-  const given = run.events.findLastIndex(isFinalGenerateRootShareEvent);
-  const settled = run.events.findLastIndex(
+  const finalShareIndex = run.events.findLastIndex(isFinalShareEvent);
+  const settledIndex = run.events.findLastIndex(
     (one) => one.event === 'token.revoked' || (one.event === 'last-share.void' && one.operation === 'root-token'),
   );
-  return given > settled;
+  return finalShareIndex > settledIndex;
 }
 
 export async function recordNoLostRootToken(run: CeremonyContext): Promise<void> {

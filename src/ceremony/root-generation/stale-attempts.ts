@@ -15,30 +15,30 @@ interface StaleAttempt {
  * token, but they block new attempts.
  */
 export function findStaleRootGenerations(events: readonly RecordLine[]): readonly StaleAttempt[] {
-  let open: StaleAttempt[] = [];
-  let last: string | undefined;
+  let attempts: StaleAttempt[] = [];
+  let lastNonce: string | undefined;
   for (const event of events) {
     // The most recent attempt produced this token, so it has ended.
-    if (event.event === 'token.revoked') open = open.filter(({ nonce }) => nonce !== last);
+    if (event.event === 'token.revoked') attempts = attempts.filter(({ nonce }) => nonce !== lastNonce);
     if (event.event === 'operation.gone')
-      open = open.filter(({ peer, nonce }) => peer !== event.peer || nonce !== event.nonce);
+      attempts = attempts.filter(({ peer, nonce }) => peer !== event.peer || nonce !== event.nonce);
     const nonce = getStartedKeyOperationNonce(event, 'root-token');
     if (nonce === undefined || event.event !== 'request') continue;
-    open.push({ peer: event.peer, nonce });
-    last = nonce;
+    attempts.push({ peer: event.peer, nonce });
+    lastNonce = nonce;
   }
-  return open;
+  return attempts;
 }
 
 /** Warns about attempts that may reappear later. Called when a ceremony finishes or stops. */
 export async function reportStaleRootGenerations(run: CeremonyContext): Promise<void> {
   const stale = findStaleRootGenerations(run.events);
   if (stale.length === 0) return;
-  const surveys = await fetchClusterStatus(run);
+  const statuses = await fetchClusterStatus(run);
   for (const { peer, nonce } of stale) {
-    const survey = surveys.find((one) => one.peer.name === peer);
+    const status = statuses.find((one) => one.peer.name === peer);
     // The active node was just checked, and sealing ends every attempt.
-    if (survey?.state === 'active' || survey?.state === 'sealed') continue;
+    if (status?.state === 'active' || status?.state === 'sealed') continue;
     const text = `${peer} stepped down with an abandoned root token generation (nonce ${nonce}) in memory. That attempt reappears when the peer is active again, and the next ceremony offers to cancel it. Restarting ${peer} also clears it.`;
     run.people.say(text);
     await run.record({ event: 'note', text });

@@ -16,9 +16,12 @@ const ENDPOINT = 'sys/generate-root';
  * check, so a later `lock` check means that the ceremony has a token again.
  */
 export function isRunningWithoutToken({ events }: Pick<CeremonyContext, 'events'>): boolean {
-  const chosen = findRecordedChecks(events, UNAUTHENTICATED_CHECK_CODE).at(-1);
-  const lock = findRecordedChecks(events, 'lock').at(-1);
-  return chosen !== undefined && (lock === undefined || events.indexOf(lock) < events.indexOf(chosen));
+  const unauthenticatedCheck = findRecordedChecks(events, UNAUTHENTICATED_CHECK_CODE).at(-1);
+  const lockCheck = findRecordedChecks(events, 'lock').at(-1);
+  return (
+    unauthenticatedCheck !== undefined &&
+    (lockCheck === undefined || events.indexOf(lockCheck) < events.indexOf(unauthenticatedCheck))
+  );
 }
 
 /**

@@ -30,7 +30,7 @@ type Claim = v.InferOutput<typeof claim>;
 /** Creates a claim for `share`. The share is not retained. */
 export function createCustodianEnrollment(
   share: Share,
-  who: {
+  details: {
     readonly cluster: string;
     readonly clusterId?: string | undefined;
     readonly holder: string;
@@ -39,13 +39,13 @@ export function createCustodianEnrollment(
   },
 ): Claim {
   return checkClaim({
-    cluster: who.cluster,
-    ...omitUndefined({ 'cluster-id': who.clusterId }),
+    cluster: details.cluster,
+    ...omitUndefined({ 'cluster-id': details.clusterId }),
     share: {
-      holder: who.holder,
+      holder: details.holder,
       x: share.x,
       fingerprint: fingerprintShare(share),
-      ...omitUndefined({ pgp: who.pgp, ssh: who.ssh }),
+      ...omitUndefined({ pgp: details.pgp, ssh: details.ssh }),
       status: 'claimed',
     },
   });
@@ -74,17 +74,18 @@ export function renderCustodianEnrollmentFile(one: Claim): string {
 export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Claim[]): Roster {
   const shares: RosterEntry[] = [...roster.shares];
   for (const { cluster, 'cluster-id': id, share } of claims) {
-    const otherId = id !== undefined && roster['cluster-id'] !== undefined && id !== roster['cluster-id'];
-    if (cluster !== roster.cluster || otherId) {
+    const hasOtherClusterId = id !== undefined && roster['cluster-id'] !== undefined && id !== roster['cluster-id'];
+    if (cluster !== roster.cluster || hasOtherClusterId) {
       throw new QuorateError(
         'cluster-mismatch',
         `${share.holder}'s enrollment claim file is for a cluster other than ${roster.cluster}`,
         { hint: 'Ask the custodian to enroll again, with the cluster name and ID that quorate adopt prints.' },
       );
     }
-    const same = shares.find((one) => one.holder === share.holder || one.x === share.x);
-    if (same === undefined) shares.push(share);
-    else if (same.holder !== share.holder || !haveSameFingerprint(same, share)) throw createConflictError(same, share);
+    const existing = shares.find((one) => one.holder === share.holder || one.x === share.x);
+    if (existing === undefined) shares.push(share);
+    else if (existing.holder !== share.holder || !haveSameFingerprint(existing, share))
+      throw createConflictError(existing, share);
   }
   const added = shares.length - roster.shares.length;
   const unlisted = (roster.unlisted ?? 0) - added;
@@ -135,21 +136,21 @@ export function createRosterFromEnrollments(
 }
 
 function checkClaim(value: unknown): Claim {
-  const checked = v.safeParse(claim, value);
-  if (checked.success) return checked.output;
-  throw new QuorateError('usage', `invalid enrollment claim file: ${checked.issues[0].message}`);
+  const result = v.safeParse(claim, value);
+  if (result.success) return result.output;
+  throw new QuorateError('usage', `invalid enrollment claim file: ${result.issues[0].message}`);
 }
 
 function haveSameFingerprint(one: RosterEntry, other: RosterEntry): boolean {
   return one.fingerprint.salt === other.fingerprint.salt && one.fingerprint.sha256 === other.fingerprint.sha256;
 }
 
-function createConflictError(there: RosterEntry, claimed: RosterEntry): QuorateError {
-  const what =
-    there.holder === claimed.holder
+function createConflictError(existing: RosterEntry, claimed: RosterEntry): QuorateError {
+  const message =
+    existing.holder === claimed.holder
       ? `${claimed.holder} is already in the roster with a different share or fingerprint`
-      : `${there.holder} and ${claimed.holder} enrolled shares with the same x-coordinate, ${claimed.x}`;
-  return new QuorateError('share-duplicate', what, {
+      : `${existing.holder} and ${claimed.holder} enrolled shares with the same x-coordinate, ${claimed.x}`;
+  return new QuorateError('share-duplicate', message, {
     hint: 'Enrolling a share twice gives it two different fingerprints. Keep the first enrollment, or remove its entry from the roster.',
   });
 }

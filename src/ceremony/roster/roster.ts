@@ -23,18 +23,18 @@ export async function loadRoster(path: string): Promise<Roster> {
  * @throws QuorateError `roster-invalid` if `roster` violates the schema.
  */
 export function renderRoster(roster: Roster): string {
-  const checked = v.safeParse(rosterSchema, roster);
-  if (!checked.success) {
-    throw new QuorateError('roster-invalid', `invalid roster for ${roster.cluster}: ${checked.issues[0].message}`);
+  const result = v.safeParse(rosterSchema, roster);
+  if (!result.success) {
+    throw new QuorateError('roster-invalid', `invalid roster for ${roster.cluster}: ${result.issues[0].message}`);
   }
   // The parsed output has its keys in schema order.
-  const { cluster, generation, unlisted, previous = [] } = checked.output;
-  const left = {
+  const { cluster, generation, unlisted, previous = [] } = result.output;
+  const optionalFields = {
     unlisted: unlisted === 0 ? undefined : unlisted,
     previous: previous.length === 0 ? undefined : previous,
   };
   return renderYaml(
-    { ...checked.output, ...left },
+    { ...result.output, ...optionalFields },
     {
       comment:
         `Who holds which share of ${cluster}: generation ${generation}. Nothing here is secret.\n` +
@@ -78,7 +78,7 @@ export function createRosterForNewShares(
       hint: 'Ask the remaining custodians to enroll first. Otherwise quorate cannot recognise their old shares later, and reports them as typing errors.',
     });
   }
-  const { unlisted: _, ...kept } = roster;
+  const { unlisted: _, ...fields } = roster;
   const retired = roster.shares.map(({ holder, x, fingerprint }) => ({
     generation: roster.generation,
     holder,
@@ -86,7 +86,7 @@ export function createRosterForNewShares(
     fingerprint,
   }));
   const next: Roster = {
-    ...kept,
+    ...fields,
     generation: roster.generation + 1,
     threshold: options.threshold,
     shares: [...shares],
@@ -98,20 +98,20 @@ export function createRosterForNewShares(
 
 /** Returns the roster with these holders' shares marked as proved at `time`, as after a drill. */
 export function markSharesVerified(roster: Roster, holders: readonly string[], time: Date): Roster {
-  const at = time.toISOString();
+  const timestamp = time.toISOString();
   return {
     ...roster,
     shares: roster.shares.map((one) =>
-      holders.includes(one.holder) ? { ...one, 'status': 'proved', 'proved-at': at } : one,
+      holders.includes(one.holder) ? { ...one, 'status': 'proved', 'proved-at': timestamp } : one,
     ),
   };
 }
 
-/** Reports whether `next` may replace `there`: it must be for the same cluster, and not older. */
-export function canReplaceRoster(next: Roster, there: Roster): boolean {
-  if (next.cluster !== there.cluster) return false;
-  if (next.generation !== there.generation) return next.generation > there.generation;
-  return getLastShareVerificationTime(next) >= getLastShareVerificationTime(there);
+/** Reports whether `next` may replace `current`: it must be for the same cluster, and not older. */
+export function canReplaceRoster(next: Roster, current: Roster): boolean {
+  if (next.cluster !== current.cluster) return false;
+  if (next.generation !== current.generation) return next.generation > current.generation;
+  return getLastShareVerificationTime(next) >= getLastShareVerificationTime(current);
 }
 
 /** Returns the latest verification time of the current shares, in Unix milliseconds; 0 if all are only claimed. */

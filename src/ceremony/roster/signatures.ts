@@ -78,10 +78,10 @@ export async function verifyRoster(
   const seenKeys = new Set<string>();
   for (const file of files) {
     const holder = signers.shares.find((one) => `${slugifyPersonName(one.holder)}.sig` === file);
-    const key = holder === undefined ? undefined : await keyOf(holder.holder, join(folder, file));
+    const key = holder === undefined ? undefined : await verifySignature(holder.holder, join(folder, file));
     // A key counts once, even if it signs under two names.
-    const isGood = key !== undefined && !seenKeys.has(key) && (holder?.ssh === undefined || holder.ssh === key);
-    if (holder !== undefined && isGood) {
+    const isValid = key !== undefined && !seenKeys.has(key) && (holder?.ssh === undefined || holder.ssh === key);
+    if (holder !== undefined && isValid) {
       seenKeys.add(key);
       signed.push(holder.holder);
     } else {
@@ -91,7 +91,7 @@ export async function verifyRoster(
   const needed = signers.threshold;
   return { roster, signed, void: rejected, needed, trusted: signed.length >= needed };
 
-  async function keyOf(holder: string, signature: string): Promise<string | undefined> {
+  async function verifySignature(holder: string, signature: string): Promise<string | undefined> {
     for (const identity of new Set([holder, slugifyPersonName(holder)])) {
       const verified = await sshKeygen.verify({
         allowedSigners: options.allowedSigners,
@@ -133,8 +133,8 @@ function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster
       'roster-invalid',
       `the roster for ${name} has a different cluster ID than the previous roster`,
     );
-  const kept = new Set((roster.previous ?? []).map((one) => JSON.stringify(one.fingerprint)));
-  if (!before.shares.every((one) => kept.has(JSON.stringify(one.fingerprint))))
+  const previousFingerprints = new Set((roster.previous ?? []).map((one) => JSON.stringify(one.fingerprint)));
+  if (!before.shares.every((one) => previousFingerprints.has(JSON.stringify(one.fingerprint))))
     throw new QuorateError('roster-invalid', `the roster for ${name} omits shares of the previous roster`);
   return before;
 }

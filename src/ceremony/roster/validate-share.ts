@@ -37,33 +37,33 @@ export interface ShareValidationOptions {
  * `share-generation` (an older generation), `share-owner` (not the expected holder's), `share-duplicate`.
  */
 export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
-  const admission =
+  const match =
     options.roster === undefined
       ? validateWithoutRoster(share, options)
       : validateWithRoster(options.roster, share, options);
-  const { holder } = admission;
+  const { holder } = match;
   if (holder !== undefined && options.expectedHolder !== undefined && holder !== options.expectedHolder) {
     throw new QuorateError('share-owner', `this is ${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {
       hint: `Enter ${options.expectedHolder}'s share, or submit this one as ${holder}.`,
     });
   }
   if (options.given?.has(share.x) === true) {
-    const whose = holder === undefined ? `a share with x-coordinate ${share.x}` : `${holder}'s share`;
-    throw new QuorateError('share-duplicate', `${whose} was already submitted. Not sent.`, {
+    const shareLabel = holder === undefined ? `a share with x-coordinate ${share.x}` : `${holder}'s share`;
+    throw new QuorateError('share-duplicate', `${shareLabel} was already submitted. Not sent.`, {
       hint: 'Each share counts once. Ask the next custodian.',
     });
   }
-  return admission;
+  return match;
 }
 
 function validateWithRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareRosterMatch {
-  const identity = identifyShare(roster, share);
-  if (identity.kind === 'current') {
-    const { holder, fingerprint } = identity.entry;
+  const lookup = identifyShare(roster, share);
+  if (lookup.kind === 'current') {
+    const { holder, fingerprint } = lookup.entry;
     return { holder, fingerprint: fingerprint.sha256, generation: roster.generation };
   }
-  if (identity.kind === 'old') {
-    const { holder, fingerprint, generation } = identity.entry;
+  if (lookup.kind === 'old') {
+    const { holder, fingerprint, generation } = lookup.entry;
     if (options.overruled?.has('share-generation') === true)
       return { holder, fingerprint: fingerprint.sha256, generation };
     throw new QuorateError(
@@ -79,7 +79,7 @@ function validateWithRoster(roster: Roster, share: Share, options: ShareValidati
   throw new QuorateError(
     'share-unknown',
     `this is not a share of ${roster.cluster}: its fingerprint is not in the roster`,
-    { hint: buildUnknownShareHint(roster, identity.like?.holder) },
+    { hint: buildUnknownShareHint(roster, lookup.like?.holder) },
   );
 }
 
@@ -90,30 +90,36 @@ function validateWithoutRoster(share: Share, options: ShareValidationOptions): S
 
 /**
  * Rejects a share that another cluster's roster lists.
- * @param own the cluster's name; undefined without a roster, as for a server selected by address.
+ * @param clusterName the cluster's name; undefined without a roster, as for a server selected by address.
  */
-function assertNotFromOtherCluster(share: Share, own: string | undefined, options: ShareValidationOptions): void {
+function assertNotFromOtherCluster(
+  share: Share,
+  clusterName: string | undefined,
+  options: ShareValidationOptions,
+): void {
   for (const other of options.others ?? []) {
-    const identity = identifyShare(other, share);
-    if (identity.kind === 'unknown') continue;
-    const cluster = own ?? 'this cluster';
-    const join =
-      own === undefined ? ` If this server belongs to ${other.cluster}, add it to the peers in quorate.yaml.` : '';
+    const lookup = identifyShare(other, share);
+    if (lookup.kind === 'unknown') continue;
+    const cluster = clusterName ?? 'this cluster';
+    const peerHint =
+      clusterName === undefined
+        ? ` If this server belongs to ${other.cluster}, add it to the peers in quorate.yaml.`
+        : '';
     throw new QuorateError(
       'cluster-mismatch',
-      `this is ${identity.entry.holder}'s share for ${other.cluster}, not for ${cluster}. Not sent.`,
-      { hint: `Use the share for ${cluster}.${join}` },
+      `this is ${lookup.entry.holder}'s share for ${other.cluster}, not for ${cluster}. Not sent.`,
+      { hint: `Use the share for ${cluster}.${peerHint}` },
     );
   }
 }
 
-function buildUnknownShareHint(roster: Roster, like: string | undefined): string {
-  return `${describeLikelyCause(roster, like)} ${OUTDATED_ROSTER_HINT} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
+function buildUnknownShareHint(roster: Roster, similarHolder: string | undefined): string {
+  return `${describeLikelyCause(roster, similarHolder)} ${OUTDATED_ROSTER_HINT} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
 }
 
-function describeLikelyCause(roster: Roster, like: string | undefined): string {
-  if (like !== undefined)
-    return `The share ends in the same byte (its x-coordinate) as ${like}'s share, so it may be that share with a typing error.`;
+function describeLikelyCause(roster: Roster, similarHolder: string | undefined): string {
+  if (similarHolder !== undefined)
+    return `The share ends in the same byte (its x-coordinate) as ${similarHolder}'s share, so it may be that share with a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
   return `Check that the share is for ${roster.cluster} and not from a rehearsal on a throwaway cluster.`;
@@ -127,18 +133,18 @@ export type RejectedShareFingerprints = ReadonlySet<string>;
 /**
  * Returns the fingerprints of a rejected set if the roster lists all its shares, and at least a threshold, as current.
  * Then none was mistyped, and the server needs shares that this roster does not list.
- * @param set the roster match of each share that the server counted in that attempt.
+ * @param matches the roster match of each share that the server counted in that attempt.
  * @returns an empty set if any share may have been mistyped.
  */
 export function findRejectedShareFingerprints(
   roster: Roster | undefined,
-  set: readonly (ShareRosterMatch | undefined)[],
+  matches: readonly (ShareRosterMatch | undefined)[],
   threshold: number,
 ): RejectedShareFingerprints {
-  const listed = set.flatMap((one) =>
+  const listed = matches.flatMap((one) =>
     one?.fingerprint !== undefined && one.generation === roster?.generation ? [one.fingerprint] : [],
   );
-  return new Set(listed.length === set.length && listed.length >= threshold ? listed : []);
+  return new Set(listed.length === matches.length && listed.length >= threshold ? listed : []);
 }
 
 /** Creates the error for shares that match the roster but were rejected by `peers`. */
@@ -151,9 +157,9 @@ export function createOutdatedRosterError(peers: string): QuorateError {
 /** @throws QuorateError `share-generation` if the share was part of a rejected set. */
 export function assertShareNotRejected(
   { holder, fingerprint }: ShareRosterMatch,
-  dead: RejectedShareFingerprints | undefined,
+  rejected: RejectedShareFingerprints | undefined,
 ): void {
-  if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
+  if (fingerprint === undefined || rejected?.has(fingerprint) !== true) return;
   throw new QuorateError(
     'share-generation',
     `${holder ?? 'this custodian'}'s share is one of those that the server already rejected in an earlier attempt. Not sent.`,

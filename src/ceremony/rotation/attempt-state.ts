@@ -48,18 +48,18 @@ export function getCurrentRotationAttempt(events: readonly RecordLine[]): Rotati
   const starts = events.flatMap((event, index) =>
     getStartedKeyOperationNonce(event, 'rotation') === undefined ? [] : [index],
   );
-  const last = starts.at(-1);
-  const first = last === undefined ? undefined : events[last];
-  if (last === undefined || first === undefined) return undefined;
-  const own = events.slice(last);
-  const live = findRecordedValidSet(own);
+  const startIndex = starts.at(-1);
+  const startEvent = startIndex === undefined ? undefined : events[startIndex];
+  if (startIndex === undefined || startEvent === undefined) return undefined;
+  const attemptEvents = events.slice(startIndex);
+  const live = findRecordedValidSet(attemptEvents);
   if (live?.set === 'old') return undefined;
-  const lastCallSent = wasLastCallSent(own);
-  const followsPartlyWritten = mayBePartlyWritten(events.slice(0, last));
+  const lastCallSent = wasLastCallSent(attemptEvents);
+  const followsPartlyWritten = mayBePartlyWritten(events.slice(0, startIndex));
   return {
     number: starts.length,
-    nonce: getStartedKeyOperationNonce(first, 'rotation') ?? '',
-    events: own,
+    nonce: getStartedKeyOperationNonce(startEvent, 'rotation') ?? '',
+    events: attemptEvents,
     lastCallSent,
     live,
     isUnsettled: lastCallSent && live === undefined,
@@ -70,16 +70,16 @@ export function getCurrentRotationAttempt(events: readonly RecordLine[]): Rotati
 
 /** Reports whether a last call in `events` may have been partly written, with no complete rewrite since. */
 function mayBePartlyWritten(events: readonly RecordLine[]): boolean {
-  const whole = events.findLastIndex(
+  const lastRewriteIndex = events.findLastIndex(
     (event) =>
       (event.event === 'check' && event.code === VALID_SHARE_SET_CHECK && event.ok) ||
       event.event === 'quorum.unproved',
   );
-  const since = events.slice(whole + 1);
-  const starts = since.flatMap((event, index) =>
+  const laterEvents = events.slice(lastRewriteIndex + 1);
+  const starts = laterEvents.flatMap((event, index) =>
     getStartedKeyOperationNonce(event, 'rotation') === undefined ? [] : [index],
   );
-  return [0, ...starts].some((start, index) => wasLastCallSent(since.slice(start, starts[index])));
+  return [0, ...starts].some((start, index) => wasLastCallSent(laterEvents.slice(start, starts[index])));
 }
 
 function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
@@ -93,7 +93,7 @@ function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
  * Must be called just before the request that may commit a rotation; afterwards only a 200 counts as success. With
  * local custodians the last share has been entered by then; remote custodians are only about to be invited.
  */
-export async function recordRotationAboutToComplete(
+export async function recordFinalRotationRequest(
   run: Pick<CeremonyContext, 'record' | 'remote'>,
   { peer, term }: ActiveNodeSession,
 ): Promise<void> {
@@ -137,8 +137,8 @@ export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): bo
 }
 
 function findRecordedValidSet(events: readonly RecordLine[]): OldOrNewSharesVerdict | undefined {
-  const found = findRecordedChecks(events, VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok);
-  if (found === undefined) return undefined;
-  const { set, by } = found.facts ?? {};
+  const check = findRecordedChecks(events, VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok);
+  if (check === undefined) return undefined;
+  const { set, by } = check.facts ?? {};
   return set === 'new' || set === 'old' ? { set, by: String(by) } : undefined;
 }

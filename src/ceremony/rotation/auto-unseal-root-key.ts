@@ -6,11 +6,7 @@ import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
-import {
-  getCurrentRotationAttempt,
-  recordRotationAboutToComplete,
-  wasLastShareEnteredLocally,
-} from './attempt-state.ts';
+import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
 import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
 import { collectCurrentShares } from './collect-shares.ts';
 import { type RunOnActiveNode, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
@@ -28,7 +24,7 @@ import { ensureRecentSnapshot } from './pre-rotation-snapshot.ts';
 import { withLockReleaseOnFailure, createRotationLockStep } from './rotation-step-list.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
 import { assertReadyToCompleteRotation } from './verify-new-shares.ts';
-import { cancelOwnRotation, withRotationOperation } from './start-and-cancel-rotation.ts';
+import { cancelOwnRotation, withStartedRotation } from './start-and-cancel-rotation.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 /**
@@ -67,9 +63,9 @@ function rotateStep(plan: AutoPlan): CeremonyStep {
       try {
         await rotate(run, plan);
       } catch (error) {
-        const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+        const isFinalRequestSent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
         // A remote custodian may have submitted the last share; the next step resolves that.
-        if (!sent || !isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code)) throw error;
+        if (!isFinalRequestSent || !isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code)) throw error;
         run.people.say(`  ${error.message}`);
       }
     },
@@ -78,7 +74,7 @@ function rotateStep(plan: AutoPlan): CeremonyStep {
 
 async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
   const request = { shares: 1, threshold: 1, pgpKeys: [], backup: false, issuesNothing: true };
-  await withRotationOperation(run, 'rotate-root-key', 'rotation', request, async (started) => {
+  await withStartedRotation(run, 'rotate-root-key', 'rotation', request, async (started) => {
     const { leadership } = started;
     const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the recovery shares'), {
       last: {
@@ -87,7 +83,7 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
           await assertReadyToCompleteRotation(run, leadership, CANCELLED_HINT);
           await ensureRecentSnapshot(run, plan);
         },
-        sending: () => recordRotationAboutToComplete(run, leadership),
+        sending: () => recordFinalRotationRequest(run, leadership),
         refused: () => recordRefused(run),
       },
     }).catch(async (error: unknown) => {
@@ -124,11 +120,11 @@ async function resolveOutcome(run: CeremonyContext, plan: AutoPlan): Promise<voi
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
   warnRotationOutcomeUnknown(run, attempt.events);
-  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
-  const look = async (): Promise<'repaired' | 'given again' | undefined> => {
-    if (await leading((leadership) => cancelIfAwaitingShares(run, leadership))) {
+  const onActiveNode: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
+  const checkAndRepair = async (): Promise<'repaired' | 'given again' | undefined> => {
+    if (await onActiveNode((leadership) => cancelIfAwaitingShares(run, leadership))) {
       run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
-    } else if ((await leading((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
+    } else if ((await onActiveNode((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
       await cancelStaleKeyOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
@@ -140,8 +136,8 @@ async function resolveOutcome(run: CeremonyContext, plan: AutoPlan): Promise<voi
     await rotate(run, plan);
     return getCurrentRotationAttempt(run.events)?.live === undefined ? undefined : 'given again';
   };
-  const again = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
-  if ((await retryUntilRotationOutcomeKnown(run, look, again)) === 'given again') return;
+  const retryMessages = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
+  if ((await retryUntilRotationOutcomeKnown(run, checkAndRepair, retryMessages)) === 'given again') return;
   run.people.say('  repaired: the root key was rotated again, and is in effect');
   await recordValidShareSet(
     run,
@@ -163,8 +159,8 @@ async function isAuthorised(run: CeremonyContext): Promise<boolean> {
   const attempt = requireRotationAttempt(run);
   if (wasLastShareEnteredLocally(attempt)) return true;
   const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
-  const givers = new Set(receipts.filter(mayShareCountTowardThreshold).map(({ custodian }) => custodian));
-  return givers.size >= (run.roster?.threshold ?? 1);
+  const submitters = new Set(receipts.filter(mayShareCountTowardThreshold).map(({ custodian }) => custodian));
+  return submitters.size >= (run.roster?.threshold ?? 1);
 }
 
 function restartStep(plan: AutoPlan): CeremonyStep {

@@ -35,22 +35,23 @@ export async function cancelStaleKeyOperations(
   options: CancelOptions = {},
 ): Promise<readonly string[]> {
   const { underWay, unknown } = await findPendingOperationsWithRetry(run);
-  for (const one of underWay) {
-    if (options.keep?.has(one.nonce) === true) continue;
-    if (options.ownOnly === true && !wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress)) continue;
-    await cancelOne(run, one);
+  for (const operation of underWay) {
+    if (options.keep?.has(operation.nonce) === true) continue;
+    if (options.ownOnly === true && !wasKeyOperationStartedByCeremony(run.events, operation.nonce, operation.progress))
+      continue;
+    await cancelOne(run, operation);
   }
   if (unknown.length === 0) return [];
-  const why = unknown.map(({ peer, why: reason }) => `${peer}: ${reason}`).join('; ');
+  const reasons = unknown.map(({ peer, why: reason }) => `${peer}: ${reason}`).join('; ');
   if (options.tolerate !== true) {
-    throw new QuorateError('not-ready', `cannot check every peer for key operations in progress: ${why}`, {
+    throw new QuorateError('not-ready', `cannot check every peer for key operations in progress: ${reasons}`, {
       hint: 'An unchecked peer may have a pending key operation that resumes later. Fix the peer, then resume the ceremony. If no shares unseal the peer, remove it from Raft, wipe its data and let it join again.',
     });
   }
   await run.record({
     event: 'exception',
     expected: 'every peer can be checked for key operations in progress',
-    happened: why.slice(0, 390),
+    happened: reasons.slice(0, 390),
     decision: 'the ceremony continued; the peers are checked again later',
     by: 'quorate',
   });
@@ -66,26 +67,26 @@ const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 async function findPendingOperationsWithRetry(run: CeremonyContext): Promise<PendingKeyOperationSearchResult> {
-  for (let looks = 1; ; looks += 1) {
-    const look = await findPendingOperations(run);
-    const passing = look.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
-    if (!passing || looks === MAX_CHECK_ATTEMPTS) return look;
+  for (let attempts = 1; ; attempts += 1) {
+    const result = await findPendingOperations(run);
+    const hasTransientError = result.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
+    if (!hasTransientError || attempts === MAX_CHECK_ATTEMPTS) return result;
     await sleep(RETRY_DELAY_MS, undefined, { signal: run.signal });
   }
 }
 
-async function cancelOne(run: CeremonyContext, one: PendingKeyOperation): Promise<void> {
-  const own = wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress);
-  if (!own && !(await confirmCancelOperation(run, one))) {
+async function cancelOne(run: CeremonyContext, operation: PendingKeyOperation): Promise<void> {
+  const isOwnOperation = wasKeyOperationStartedByCeremony(run.events, operation.nonce, operation.progress);
+  if (!isOwnOperation && !(await confirmCancelOperation(run, operation))) {
     throw new QuorateError(
       'ceremony-locked',
-      `${one.peer.name} has ${one.what} in progress that this ceremony did not start`,
+      `${operation.peer.name} has ${operation.what} in progress that this ceremony did not start`,
       {
-        hint: `Find out who started it. To cancel it: ${formatCancelCommand(one.peer, one.path, one.nonce)}`,
+        hint: `Find out who started it. To cancel it: ${formatCancelCommand(operation.peer, operation.path, operation.nonce)}`,
       },
     );
   }
-  await cancel(run, one, own ? 'own' : 'agreed');
+  await cancel(run, operation, isOwnOperation ? 'own' : 'agreed');
 }
 
 /** Asks the administrator to confirm that an operation is abandoned and may be cancelled. */
@@ -108,7 +109,7 @@ const CANCEL_REASONS = {
 async function cancel(
   run: CeremonyContext,
   { peer, what, path, nonce }: PendingKeyOperation,
-  why: keyof typeof CANCEL_REASONS,
+  reason: keyof typeof CANCEL_REASONS,
 ): Promise<void> {
   const cancelled = await withPeerSessionForRotation(run, peer, async (session) => {
     if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
@@ -121,17 +122,18 @@ async function cancel(
   await run.record({
     event: 'exception',
     expected: `no key operation in progress on ${peer.name}`,
-    happened: `${what} with nonce ${nonce}, ${CANCEL_REASONS[why].whose}`,
-    decision: CANCEL_REASONS[why].decision,
-    by: CANCEL_REASONS[why].by,
+    happened: `${what} with nonce ${nonce}, ${CANCEL_REASONS[reason].whose}`,
+    decision: CANCEL_REASONS[reason].decision,
+    by: CANCEL_REASONS[reason].by,
   });
 }
 
 /** Cancels, without prompting, the operations that another ceremony's record shows it started. */
 export async function cancelRecordedKeyOperations(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
   const { underWay } = await findPendingOperations(run);
-  for (const one of underWay)
-    if (wasKeyOperationStartedByCeremony(events, one.nonce, one.progress)) await cancel(run, one, 'left');
+  for (const operation of underWay)
+    if (wasKeyOperationStartedByCeremony(events, operation.nonce, operation.progress))
+      await cancel(run, operation, 'left');
 }
 
 /**
@@ -142,9 +144,9 @@ export async function cancelRecordedKeyOperations(run: CeremonyContext, events: 
  */
 export async function offerToCancelKeyOperations(run: CeremonyContext): Promise<boolean> {
   const { underWay } = await findPendingOperations(run);
-  for (const one of underWay) {
-    if (!(await confirmCancelOperation(run, one))) return false;
-    await cancel(run, one, 'agreed');
+  for (const operation of underWay) {
+    if (!(await confirmCancelOperation(run, operation))) return false;
+    await cancel(run, operation, 'agreed');
   }
   return true;
 }

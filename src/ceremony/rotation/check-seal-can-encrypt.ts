@@ -29,9 +29,9 @@ export async function testAutoUnsealEncryption(session: PeerSession): Promise<Se
 
 /** Checks that the auto-unseal seal can encrypt, so that a rotation does not fail after the shares are submitted. */
 export async function checkSealCanEncrypt(session: PeerSession): Promise<PreflightFinding> {
-  const trial = await testAutoUnsealEncryption(session);
-  if (trial.result === 'encrypts') return passedCheck(CODE, 'the seal can encrypt');
-  if (trial.result === 'unknown')
-    return preflightNotice(CODE, `Could not check whether the seal can encrypt: ${trial.why}`);
-  return failedCheck(CODE, `the seal of ${session.peer.name} cannot encrypt: ${trial.why}`, SEAL_UNAVAILABLE_HINT);
+  const sealTest = await testAutoUnsealEncryption(session);
+  if (sealTest.result === 'encrypts') return passedCheck(CODE, 'the seal can encrypt');
+  if (sealTest.result === 'unknown')
+    return preflightNotice(CODE, `Could not check whether the seal can encrypt: ${sealTest.why}`);
+  return failedCheck(CODE, `the seal of ${session.peer.name} cannot encrypt: ${sealTest.why}`, SEAL_UNAVAILABLE_HINT);
 }

@@ -6,7 +6,7 @@ import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/sh
 import { ServerKeyOperation } from '../quorum/key-operation-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { KeyOperationPurpose } from '../quorum/started-key-operations.ts';
-import { getCurrentRotationAttempt, recordRotationAboutToComplete } from './attempt-state.ts';
+import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt-state.ts';
 import type { RotationOperation, KeyRotationKind } from './rotation-api.ts';
 
 /** A rotation that this ceremony started, either as a real rotation or as a drill. */
@@ -62,7 +62,7 @@ export async function collectNewShares(
       last: {
         decides: true,
         prepare: () => (isSent() ? Promise.resolve() : prepare()),
-        sending: () => (isSent() ? Promise.resolve() : recordRotationAboutToComplete(run, leadership)),
+        sending: () => (isSent() ? Promise.resolve() : recordFinalRotationRequest(run, leadership)),
       },
     });
   } catch (error) {

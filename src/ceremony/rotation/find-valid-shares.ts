@@ -37,7 +37,7 @@ export type RunOnActiveNode = <T>(work: (leadership: ActiveNodeSession) => Promi
 export async function findValidShareSet(
   run: CeremonyContext,
   plan: RotationPlan,
-  leading: RunOnActiveNode,
+  onActiveNode: RunOnActiveNode,
 ): Promise<OldOrNewSharesVerdict> {
   run.people.say(
     '  The active node no longer has the pending verification of the new shares. Testing both sets (a drill) to find out which shares are valid.',
@@ -46,15 +46,16 @@ export async function findValidShareSet(
     event: 'note',
     text: 'the pending verification of the new shares is lost; testing both sets (a drill) to find out which shares are valid',
   });
-  const fresh = getNewShareSet(run, plan);
-  const old = getCurrentShareSet(run, 'the old shares');
-  const fits = await leading((leadership) => hasNewSealConfig(run, plan, leadership));
-  if (!fits)
+  const newShares = getNewShareSet(run, plan);
+  const oldShares = getCurrentShareSet(run, 'the old shares');
+  const hasNewConfig = await onActiveNode((leadership) => hasNewSealConfig(run, plan, leadership));
+  if (!hasNewConfig)
     run.people.say(
       '  The seal configuration still has the old share count and threshold: the new shares are not in effect.',
     );
-  if (fits && (await testShareSet(run, plan, fresh))) return confirmStoredUnsealKey(run, plan, leading, fresh, old);
-  if (await testShareSet(run, plan, old)) return { set: 'old', by: 'a share drill' };
+  if (hasNewConfig && (await testShareSet(run, plan, newShares)))
+    return confirmStoredUnsealKey(run, plan, onActiveNode, newShares, oldShares);
+  if (await testShareSet(run, plan, oldShares)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {
     await recordNoValidShares(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
     throw lostRecoveryKeyError(run);
@@ -62,15 +63,16 @@ export async function findValidShareSet(
   run.people.say(
     '  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.',
   );
-  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
+  const outcome = await onActiveNode((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome === 'denied') throw rotationDeniedError();
   if (outcome === 'unknown call') {
     run.people.say(
       '!!  This server cannot rotate the root key without shares, so the old shares cannot be made valid again.',
     );
   } else {
-    if (await testShareSet(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
-    if (fits && (await testShareSet(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
+    if (await testShareSet(run, plan, oldShares)) return { set: 'old', by: 'rotating the root key back' };
+    if (hasNewConfig && (await testShareSet(run, plan, newShares)))
+      return { set: 'new', by: 'rotating the root key once more' };
   }
   await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
   throw createNoValidSharesError(run, 'serves');
@@ -84,28 +86,29 @@ export async function findValidShareSet(
 async function confirmStoredUnsealKey(
   run: CeremonyContext,
   plan: RotationPlan,
-  leading: RunOnActiveNode,
-  fresh: ShareSet,
-  old: ShareSet,
+  onActiveNode: RunOnActiveNode,
+  newShares: ShareSet,
+  oldShares: ShareSet,
 ): Promise<OldOrNewSharesVerdict> {
-  const byDrill: OldOrNewSharesVerdict = { set: 'new', by: 'a share drill' };
-  if (plan.purpose !== 'rotate-root-key') return byDrill;
+  const drillVerdict: OldOrNewSharesVerdict = { set: 'new', by: 'a share drill' };
+  if (plan.purpose !== 'rotate-root-key') return drillVerdict;
   const attempt = requireRotationAttempt(run);
-  if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceLastShare(attempt, leadership)))) return byDrill;
+  if (await onActiveNode((leadership) => Promise.resolve(hasSameLeaderSinceLastShare(attempt, leadership))))
+    return drillVerdict;
   run.people.say(
     "  The leader changed during the rotation's final request, so the stored unseal key may be out of date. Rotating the root key again, then testing the shares again.",
   );
-  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
+  const outcome = await onActiveNode((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome !== 'done') {
-    const why = outcome === 'denied' ? 'permission denied' : 'not supported by this server';
-    const text = `The root key could not be rotated again (${why}). Run a full root key rotation before any peer joins or rejoins.`;
+    const reason = outcome === 'denied' ? 'permission denied' : 'not supported by this server';
+    const text = `The root key could not be rotated again (${reason}). Run a full root key rotation before any peer joins or rejoins.`;
     run.people.say(`!!  ${text}`);
     await run.record({ event: 'note', text });
-    return byDrill;
+    return drillVerdict;
   }
-  if (await testShareSet(run, plan, fresh))
+  if (await testShareSet(run, plan, newShares))
     return { set: 'new', by: 'a share drill, and another after the root key was rotated once more' };
-  if (await testShareSet(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
+  if (await testShareSet(run, plan, oldShares)) return { set: 'old', by: 'rotating the root key back' };
   await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
   throw createNoValidSharesError(run, 'serves');
 }
@@ -145,12 +148,12 @@ function rotationDeniedError(): QuorateError {
 
 /** Returns the error for a cluster that neither set of shares unseals. Pass `serves` if a peer is still unsealed. */
 export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'): QuorateError {
-  const first =
+  const advice =
     serves === 'serves'
       ? 'A peer still serves requests, but only with the keys in its memory. Copy the data that you need now, and do not restart that peer until you restore the snapshot.'
       : 'Waiting loses no data. Do not change anything on the disks.';
   return new QuorateError('outcome-unknown', `neither the new nor the old shares unseal ${run.cluster.name}`, {
-    hint: `${first} ${formatRestoreHint(run, 'the old shares')}`,
+    hint: `${advice} ${formatRestoreHint(run, 'the old shares')}`,
   });
 }
 
@@ -166,10 +169,10 @@ function lostRecoveryKeyError(run: CeremonyContext): QuorateError {
 }
 
 /** Formats the hint with the command that restores the state from before the rotation's final request. */
-export function formatRestoreHint(run: CeremonyContext, what: string): string {
+export function formatRestoreHint(run: CeremonyContext, subject: string): string {
   const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
   const file = snapshot?.event === 'snapshot' ? snapshot.file : "taken before the rotation's final request";
-  return `To restore ${what} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
+  return `To restore ${subject} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
 }
 
 /**
@@ -190,15 +193,15 @@ export async function rotateRootKeyWithoutShares(
   // An election between the request's writes would leave the root key partly written, and the peers would seal
   // themselves.
   await leadership.untilSteady(run);
-  const reply = await session.request(...apiCall('rotateKey', { operation: path }));
+  const response = await session.request(...apiCall('rotateKey', { operation: path }));
   await run.record({
     event: 'request',
     peer: peer.name,
     request: `POST ${path}`,
     expected: { status: 204 },
-    actual: { status: reply.status },
+    actual: { status: response.status },
   });
-  if (reply.status === 403) return 'denied';
-  if (reply.status >= 300) throw toResponseError(peer.name, `POST ${path}`, reply);
+  if (response.status === 403) return 'denied';
+  if (response.status >= 300) throw toResponseError(peer.name, `POST ${path}`, response);
   return 'done';
 }

@@ -15,7 +15,7 @@ import {
   getDecryptionProofs,
 } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { withRotationOperation } from './start-and-cancel-rotation.ts';
+import { withStartedRotation } from './start-and-cancel-rotation.ts';
 import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issued-shares.ts';
 
 const SHARES_COMPROMISED_HINT =
@@ -52,7 +52,7 @@ export async function requestNewShares(run: CeremonyContext, plan: RotationPlan)
     pgpKeys: keys.map(({ binaryBase64 }) => binaryBase64),
     backup: true,
   };
-  await withRotationOperation(run, plan.purpose, 'rotation', request, async (started) => {
+  await withStartedRotation(run, plan.purpose, 'rotation', request, async (started) => {
     const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the old shares'));
     if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
     const { shares, fingerprints } = outcome.made.issued;
@@ -93,8 +93,8 @@ export async function fetchNewSharesFromRekeyBackup(run: CeremonyContext, plan: 
       });
     }
     const shares = listCustodianPgpKeys(plan).map(({ name, fingerprint }) => {
-      const list = backup.shares.get(fingerprint.toLowerCase());
-      if (list?.length === 1) return list[0] ?? '';
+      const matches = backup.shares.get(fingerprint.toLowerCase());
+      if (matches?.length === 1) return matches[0] ?? '';
       throw new QuorateError('server-response', `the server's backup of the new shares has no share for ${name}`);
     });
     await saveIssuedShares(run, plan, shares);

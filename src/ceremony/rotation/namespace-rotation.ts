@@ -14,9 +14,9 @@ export async function checkNamespaceRotationSafety(run: PreflightContext): Promi
   const { namespace } = run.cluster;
   if (namespace === undefined) return [];
   const servers = (await run.enter?.(''))?.cluster.peers ?? [];
-  const surveys = await fetchPeerStatuses(servers, { signal: run.signal });
-  const types = surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type]));
-  if (types.length > 0 && types.every((type) => type !== 'shamir')) {
+  const statuses = await fetchPeerStatuses(servers, { signal: run.signal });
+  const sealTypes = statuses.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type]));
+  if (sealTypes.length > 0 && sealTypes.every((type) => type !== 'shamir')) {
     return [
       passedCheck(
         CODE,

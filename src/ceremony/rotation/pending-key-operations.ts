@@ -61,9 +61,9 @@ export async function findPendingOperations(
       )
         return;
       try {
-        const look = (): Promise<readonly PendingKeyOperation[]> =>
+        const listOperations = (): Promise<readonly PendingKeyOperation[]> =>
           withPeerSessionForRotation(run, peer, (session) => listPeerOperations(session, hasNewLeader));
-        underWay.push(...(await retryWhileRedirected(look, run.signal)));
+        underWay.push(...(await retryWhileRedirected(listOperations, run.signal)));
       } catch (error) {
         rethrowUnexpected(error);
         unknown.push({ peer: peer.name, code: error.code, why: error.message });
@@ -97,14 +97,14 @@ export async function retryWhileRedirected<T>(request: () => Promise<T>, signal:
  */
 async function deduplicateOperations(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
-  underWay: readonly PendingKeyOperation[],
+  operations: readonly PendingKeyOperation[],
 ): Promise<PendingKeyOperation[]> {
-  if (underWay.length < 2) return [...underWay];
-  const surveys = await fetchClusterStatus(run);
-  const leader = surveys.find(({ state }) => state === 'active')?.peer.name;
+  if (operations.length < 2) return [...operations];
+  const statuses = await fetchClusterStatus(run);
+  const leader = statuses.find(({ state }) => state === 'active')?.peer.name;
   const leaderLast = [
-    ...underWay.filter(({ peer }) => peer.name !== leader),
-    ...underWay.filter(({ peer }) => peer.name === leader),
+    ...operations.filter(({ peer }) => peer.name !== leader),
+    ...operations.filter(({ peer }) => peer.name === leader),
   ];
   return [...new Map(leaderLast.map((one) => [`${one.what} ${one.nonce}`, one])).values()];
 }
@@ -112,8 +112,8 @@ async function deduplicateOperations(
 /** Reports whether a peer may have just lost leadership. */
 async function hasRecentLeaderChange(peers: readonly Peer[]): Promise<boolean> {
   if (peers.length === 1) return false;
-  const age = Math.min(...(await Promise.all(peers.map(fetchLeaderTenureMs))));
-  return age < MIN_LEADER_TENURE_MS || age === Infinity;
+  const tenureMs = Math.min(...(await Promise.all(peers.map(fetchLeaderTenureMs))));
+  return tenureMs < MIN_LEADER_TENURE_MS || tenureMs === Infinity;
 }
 
 /** Returns the milliseconds since a peer became leader, or Infinity if it is not the leader. */
@@ -138,14 +138,14 @@ async function listPeerOperations(
   if (flavour !== 'openbao') return queryOperations(session, false);
   const deadline = Date.now() + LOCAL_RESPONSE_TIMEOUT_MS;
   // A former leader reports that it serves requests locally some tens of milliseconds before it does (OpenBao 2.7.2).
-  let isSure = !hasNewLeader;
+  let isSettled = !hasNewLeader;
   for (;;) {
     // Check before and after: a peer may step down between two requests.
-    const before = await servesRequestsLocally(session);
-    const list = before ? await queryOperations(session, true) : [];
-    if (before && (await servesRequestsLocally(session))) {
-      if (isSure || list.length > 0) return list;
-      isSure = true;
+    const isLocal = await servesRequestsLocally(session);
+    const operations = isLocal ? await queryOperations(session, true) : [];
+    if (isLocal && (await servesRequestsLocally(session))) {
+      if (isSettled || operations.length > 0) return operations;
+      isSettled = true;
       await sleep(RECHECK_DELAY_MS);
       continue;
     }
@@ -159,25 +159,25 @@ async function listPeerOperations(
   }
 }
 
-async function queryOperations(session: PeerSession, legacy: boolean): Promise<readonly PendingKeyOperation[]> {
+async function queryOperations(session: PeerSession, includeLegacy: boolean): Promise<readonly PendingKeyOperation[]> {
   const { peer } = session;
-  const questions: { path: string; what: string; optional: boolean }[] = [];
+  const queries: { path: string; what: string; optional: boolean }[] = [];
   for (const { purpose, what, command } of KINDS) {
-    questions.push({
+    queries.push({
       path: readPath(command, { operation: await peer.endpoint(purpose) }),
       what,
       optional: purpose === 'rotate-recovery-key',
     });
   }
-  if (legacy) questions.push(...LEGACY_OPERATIONS.map((one) => ({ ...one, optional: true })));
-  const list: PendingKeyOperation[] = [];
-  for (const { path, what, optional } of questions) {
+  if (includeLegacy) queries.push(...LEGACY_OPERATIONS.map((one) => ({ ...one, optional: true })));
+  const operations: PendingKeyOperation[] = [];
+  for (const { path, what, optional } of queries) {
     const status = await fetchOperationStatus(session, path, optional);
     if (status?.started !== true) continue;
     const phase = status.verificationNonce === '' ? '' : ' (awaiting verification)';
-    list.push({ peer, what: `${what}${phase}`, path, nonce: status.nonce, progress: status.progress });
+    operations.push({ peer, what: `${what}${phase}`, path, nonce: status.nonce, progress: status.progress });
   }
-  return list;
+  return operations;
 }
 
 /**
@@ -223,21 +223,21 @@ export async function checkNoPendingOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
 ): Promise<PreflightFinding[]> {
   const { underWay, unknown } = await findPendingOperations(run);
-  const busy = underWay.map(({ peer, what, nonce, path }) =>
+  const pendingFindings = underWay.map(({ peer, what, nonce, path }) =>
     failedCheck(
       PENDING_OPERATION_CHECK_CODE,
       `${peer.name} has ${what} in progress (nonce ${nonce})`,
       `Find out who started it. If it is abandoned, run quorate at a terminal, which offers to cancel it, or cancel it manually: ${formatCancelCommand(peer, path, nonce)}`,
     ),
   );
-  const mute = unknown.map(({ peer, why }) =>
+  const uncheckedFindings = unknown.map(({ peer, why }) =>
     failedCheck(
       'idle',
       `cannot check ${peer} for key operations in progress: ${why}`,
       'Make sure that the ceremony can log in on every peer. A pending operation on an unchecked peer resumes when that peer becomes active.',
     ),
   );
-  if (busy.length + mute.length > 0) return [...busy, ...mute];
+  if (pendingFindings.length + uncheckedFindings.length > 0) return [...pendingFindings, ...uncheckedFindings];
   return [passedCheck(PENDING_OPERATION_CHECK_CODE, 'no key operation is in progress on any peer')];
 }
 

@@ -117,13 +117,13 @@ export type RotationScript = v.InferOutput<v.ObjectSchema<typeof ROTATION_SCRIPT
 
 export function validateRotationScript(script: RotationScript): readonly string[] {
   const { custodians } = script;
-  const faults = [...validateParticipants(script, custodians), ...validateShareCounts(script)];
-  for (const { name, pgp } of custodians) if (pgp === undefined) faults.push(`${name} has no OpenPGP key`);
+  const problems = [...validateParticipants(script, custodians), ...validateShareCounts(script)];
+  for (const { name, pgp } of custodians) if (pgp === undefined) problems.push(`${name} has no OpenPGP key`);
   if (script.namespace !== undefined && script.cold !== undefined)
-    faults.push(
+    problems.push(
       'the `cold` setting (the peer to restart) cannot be combined with `namespace`: new namespace shares are tested by sealing and unsealing the namespace',
     );
-  return faults;
+  return problems;
 }
 
 export function createRotationPlan(

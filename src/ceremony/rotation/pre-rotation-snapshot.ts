@@ -23,8 +23,8 @@ export function createRotationSnapshotStep(plan: RotationPlan): CeremonyStep {
     who: 'administrator',
     done: (run) => {
       const attempt = getCurrentRotationAttempt(run.events);
-      const there = attempt?.events.some(isSnapshot) ?? false;
-      return there || attempt?.lastCallSent === true;
+      const exists = attempt?.events.some(isSnapshot) ?? false;
+      return exists || attempt?.lastCallSent === true;
     },
     run: async (run) => {
       requireRotationAttempt(run);
@@ -47,10 +47,10 @@ export async function ensureRecentSnapshot(run: CeremonyContext, plan: SnapshotP
     await recordAndShowNote(run, text);
     return;
   }
-  const last = events.findLastIndex(isSnapshot);
-  const session = events.findLastIndex(({ event }) => event === 'ceremony.resumed');
-  const age = run.tools.now().getTime() - Date.parse(events[last]?.time ?? '');
-  if (last > session && age >= 0 && age < MAX_SNAPSHOT_AGE_MS) return;
+  const snapshotIndex = events.findLastIndex(isSnapshot);
+  const resumeIndex = events.findLastIndex(({ event }) => event === 'ceremony.resumed');
+  const ageMs = run.tools.now().getTime() - Date.parse(events[snapshotIndex]?.time ?? '');
+  if (snapshotIndex > resumeIndex && ageMs >= 0 && ageMs < MAX_SNAPSHOT_AGE_MS) return;
   await takeCeremonySnapshot(run, plan);
 }
 
@@ -72,19 +72,19 @@ export async function takeCeremonySnapshot(run: CeremonyContext, plan: SnapshotP
         event: 'note',
         text: `storage is ${storageType}: the snapshot must be taken with that backend's tools`,
       });
-      const say = `Take a snapshot of the storage (${storageType}) now, with its own tools.`;
-      await performManualStep(run, say, { fields: ['where it is'], purpose: 'snapshot' });
+      const instruction = `Take a snapshot of the storage (${storageType}) now, with its own tools.`;
+      await performManualStep(run, instruction, { fields: ['where it is'], purpose: 'snapshot' });
       return;
     }
-    const before = run.events.findLast((event) => event.event === 'snapshot');
+    const previous = run.events.findLast((event) => event.event === 'snapshot');
     const { path, sha256, size } = await download(run, plan, leadership.session);
     await run.record({ event: 'snapshot', file: path, digest: `sha256:${sha256}`, size });
-    const kept =
+    const retention =
       plan.snapshot === undefined ? '' : ` Kept: ${plan.snapshot.kept}. Destroyed: ${plan.snapshot.destroyed}.`;
-    run.people.say(`  snapshot  ${path}${kept}`);
-    if (kept !== '') await run.record({ event: 'note', text: `the snapshot${kept}`.slice(0, 390) });
-    if (before?.event !== 'snapshot') return;
-    const text = `this snapshot is superseded by a newer one, and must also be destroyed: ${before.file}`;
+    run.people.say(`  snapshot  ${path}${retention}`);
+    if (retention !== '') await run.record({ event: 'note', text: `the snapshot${retention}`.slice(0, 390) });
+    if (previous?.event !== 'snapshot') return;
+    const text = `this snapshot is superseded by a newer one, and must also be destroyed: ${previous.file}`;
     await recordAndShowNote(run, text);
   });
 }
@@ -99,9 +99,9 @@ async function download(
   session: PeerSession,
 ): Promise<FileTransferDigest & { readonly path: string }> {
   const folder = plan.snapshot?.folder;
-  const place = folder === undefined ? dirname(run.folder) : resolve(run.scriptFolder, folder);
+  const targetFolder = folder === undefined ? dirname(run.folder) : resolve(run.scriptFolder, folder);
   for (let number = 1; ; number += 1) {
-    const path = join(place, `${basename(run.folder)}.snapshot-${number}`);
+    const path = join(targetFolder, `${basename(run.folder)}.snapshot-${number}`);
     try {
       return { ...(await downloadSnapshot(session, path, readToEnd)), path };
     } catch (error) {

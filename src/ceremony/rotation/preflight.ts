@@ -27,8 +27,8 @@ import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
 /** Returns the rotation that fits the cluster's shares: root key with a Shamir seal, recovery key with auto-unseal. */
-export function detectKeyRotationKind(surveys: readonly PeerStatus[]): KeyRotationKind {
-  const seal = surveys.find((one) => one.seal !== undefined)?.seal;
+export function detectKeyRotationKind(statuses: readonly PeerStatus[]): KeyRotationKind {
+  const seal = statuses.find((one) => one.seal !== undefined)?.seal;
   return seal !== undefined && seal.type !== 'shamir' ? 'rotate-recovery-key' : 'rotate-root-key';
 }
 
@@ -48,17 +48,17 @@ export async function runRotationPreflight(
   run: PreflightContext,
   options: RotationPreflight,
 ): Promise<readonly PreflightFinding[]> {
-  const surveys = await fetchClusterStatus(run);
+  const statuses = await fetchClusterStatus(run);
   const findings: PreflightFinding[] = [
-    ...checkPeersReachable(surveys),
-    ...checkPeersUnsealed(surveys),
-    ...checkSameVersion(surveys),
-    ...checkClockSkew(surveys, run.policy),
+    ...checkPeersReachable(statuses),
+    ...checkPeersUnsealed(statuses),
+    ...checkSameVersion(statuses),
+    ...checkClockSkew(statuses, run.policy),
     ...(await checkSingleLeader(run)),
   ];
-  const purpose = options.purpose ?? detectKeyRotationKind(surveys);
+  const purpose = options.purpose ?? detectKeyRotationKind(statuses);
   const shares = options.shares ?? purpose;
-  if (shares !== detectKeyRotationKind(surveys)) {
+  if (shares !== detectKeyRotationKind(statuses)) {
     findings.push({
       code: 'seal',
       severity: 'error',
@@ -75,36 +75,36 @@ export async function runRotationPreflight(
     return findings;
   }
   if (findings.filter(isErrorFinding).some(({ code }) => code === 'leader')) return findings;
-  const more = await runAuthenticatedChecks(run, surveys, async (session) => {
+  const authenticatedFindings = await runAuthenticatedChecks(run, statuses, async (session) => {
     const operation = await RotationOperation.on(session, purpose);
     const status = await operation.status().catch((error: unknown) => {
       if (isQuorateError(error, 'denied')) return undefined;
       throw error;
     });
-    const seal = surveys.find(({ state }) => state === 'active')?.seal;
-    const fits = status !== undefined && seal !== undefined;
+    const seal = statuses.find(({ state }) => state === 'active')?.seal;
+    const canCheckRoster = status !== undefined && seal !== undefined;
     return [
-      ...(await checkCapabilities(session, listRequiredCapabilities(operation.path, options, surveys))),
+      ...(await checkCapabilities(session, listRequiredCapabilities(operation.path, options, statuses))),
       ...(await checkRaftVoters(run, session)),
       ...(await checkAuditDevices(session)),
-      ...(options.takesEffect && detectKeyRotationKind(surveys) === 'rotate-recovery-key'
+      ...(options.takesEffect && detectKeyRotationKind(statuses) === 'rotate-recovery-key'
         ? [await checkSealCanEncrypt(session)]
         : []),
-      ...(fits ? [checkRosterMatches(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
+      ...(canCheckRoster ? [checkRosterMatches(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
     ];
   });
-  return [...findings, ...more];
+  return [...findings, ...authenticatedFindings];
 }
 
-function checkPeersUnsealed(surveys: readonly PeerStatus[]): PreflightFinding[] {
-  const sealed = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
+function checkPeersUnsealed(statuses: readonly PeerStatus[]): PreflightFinding[] {
+  const sealed = statuses.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
   if (sealed.length === 0) return [passedCheck('unsealed', 'all peers are unsealed')];
-  return sealed.map((survey) =>
+  return sealed.map((status) =>
     failedCheck(
       'unsealed',
-      `${survey.peer.name} is ${describePeerState(survey)}`,
-      isRemovedFromRaft(survey)
-        ? formatRemovedPeerHint([survey.peer.name])
+      `${status.peer.name} is ${describePeerState(status)}`,
+      isRemovedFromRaft(status)
+        ? formatRemovedPeerHint([status.peer.name])
         : 'Unseal the peer first: a peer that is sealed during a rotation accepts only the old shares afterwards.',
     ),
   );
@@ -113,44 +113,50 @@ function checkPeersUnsealed(surveys: readonly PeerStatus[]): PreflightFinding[] 
 function listRequiredCapabilities(
   path: string,
   { takesEffect, shares, also = [] }: RotationPreflight,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): readonly PolicyRule[] {
-  const [peer] = surveys.map((survey) => survey.peer);
+  const [peer] = statuses.map((status) => status.peer);
   const namespace = peer?.namespace ?? '';
-  const within = namespace === '' ? path : `${namespace}/${path}`;
+  const basePath = namespace === '' ? path : `${namespace}/${path}`;
   const rules: PolicyRule[] = [
-    [`${within}/init`, 'read', 'update', 'delete'],
-    [`${within}/update`, 'update'],
+    [`${basePath}/init`, 'read', 'update', 'delete'],
+    [`${basePath}/update`, 'update'],
     [endpointPath('readAutopilotState'), 'read'],
     ...also,
   ];
   if (!takesEffect) return rules;
-  const openbao = surveys.some(({ seal }) => seal?.flavour === 'openbao');
-  const backup = path === 'sys/rekey-recovery-key' ? endpointPath('readRecoveryShareBackup') : `${within}/backup`;
+  const isOpenBao = statuses.some(({ seal }) => seal?.flavour === 'openbao');
+  const backupPath = path === 'sys/rekey-recovery-key' ? endpointPath('readRecoveryShareBackup') : `${basePath}/backup`;
   if (shares === undefined) {
-    rules.push([`${within}/verify`, 'read', 'update', 'delete'], [backup, 'read', 'delete']);
+    rules.push([`${basePath}/verify`, 'read', 'update', 'delete'], [backupPath, 'read', 'delete']);
   }
   rules.push([endpointPath('downloadSnapshot'), 'read']);
   // Needed to repair a partly written root key.
-  if (openbao && path === 'sys/rotate/root') rules.push([within, 'update', 'sudo']);
+  if (isOpenBao && path === 'sys/rotate/root') rules.push([basePath, 'update', 'sudo']);
   // Needed to verify the new shares by sealing and unsealing the namespace.
   if (peer !== undefined && namespace !== '') rules.push([peer.sealPath, 'update'], [peer.unsealPath, 'update']);
   return rules;
 }
 
 /** Checks the token's capabilities with `sys/capabilities-self`. */
-async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRule[]): Promise<PreflightFinding[]> {
-  const body = { paths: wanted.map(([path]) => path) };
-  const reply = await session.inNamespace('').request(...apiCall('capabilitiesSelf'), body);
-  const has = getResponseData(reply);
-  if (reply.status !== 200) {
-    const finding = `cannot check the token's capabilities (status ${reply.status})`;
+async function checkCapabilities(session: PeerSession, required: readonly PolicyRule[]): Promise<PreflightFinding[]> {
+  const body = { paths: required.map(([path]) => path) };
+  const response = await session.inNamespace('').request(...apiCall('capabilitiesSelf'), body);
+  const granted = getResponseData(response);
+  if (response.status !== 200) {
+    const finding = `cannot check the token's capabilities (status ${response.status})`;
     return [failedCheck('rights', finding, "Grant the token's policy update on sys/capabilities-self.")];
   }
-  const missing = computeMissingCapabilities(has, wanted).map(([path, ...lacks]) => `${lacks.join(', ')} on ${path}`);
+  const missing = computeMissingCapabilities(granted, required).map(
+    ([path, ...capabilities]) => `${capabilities.join(', ')} on ${path}`,
+  );
   if (missing.length === 0) return [passedCheck('rights', 'the token has all required capabilities')];
-  return missing.map((what) =>
-    failedCheck('rights', `the token lacks ${what}`, "Add the missing capabilities to the ceremony token's policy."),
+  return missing.map((description) =>
+    failedCheck(
+      'rights',
+      `the token lacks ${description}`,
+      "Add the missing capabilities to the ceremony token's policy.",
+    ),
   );
 }
 
@@ -158,12 +164,13 @@ async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRu
  * Checks for a working audit device. Any response shows that one logged the request: with a broken device, all fail.
  */
 async function checkAuditDevices(session: PeerSession): Promise<PreflightFinding[]> {
-  const reply = await session.inNamespace('').request(...apiCall('audits'));
-  const devices = reply.status === 200 ? Object.keys(getResponseData(reply)).filter((name) => name.endsWith('/')) : [];
+  const response = await session.inNamespace('').request(...apiCall('audits'));
+  const devices =
+    response.status === 200 ? Object.keys(getResponseData(response)).filter((name) => name.endsWith('/')) : [];
   if (devices.length > 0) {
     return [passedCheck('audit', `working audit devices: ${devices.join(', ')}`)];
   }
-  const denied = reply.status === 403;
+  const denied = response.status === 403;
   return [
     failedCheck(
       'audit',
@@ -192,13 +199,13 @@ function checkRosterMatches(
   });
   if (roster === undefined) return enrollmentNeeded('this cluster has no roster of custodians');
   const kind = purpose === 'rotate-recovery-key' ? 'recovery' : 'shamir';
-  const server = `${status.required} of ${shares}`;
-  const own = `${roster.threshold} of ${countShares(roster)}`;
+  const serverCounts = `${status.required} of ${shares}`;
+  const rosterCounts = `${roster.threshold} of ${countShares(roster)}`;
   if (roster.seal !== kind) {
     return enrollmentNeeded(`the roster is for a ${roster.seal} seal, which does not match the cluster's seal`);
   }
-  if (server !== own) {
-    const finding = `the roster has a threshold of ${own} shares, but the servers report ${server}`;
+  if (serverCounts !== rosterCounts) {
+    const finding = `the roster has a threshold of ${rosterCounts} shares, but the servers report ${serverCounts}`;
     return failedCheck(
       'roster',
       finding,
@@ -209,7 +216,7 @@ function checkRosterMatches(
     const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;
     return enrollmentNeeded(finding);
   }
-  return passedCheck('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
+  return passedCheck('roster', `the roster matches the cluster: ${rosterCounts}, generation ${roster.generation}`);
 }
 
 /** Unlisted shares cause only a notice: a custodian who has left cannot enroll, and must not block the rotation. */
@@ -249,12 +256,12 @@ export function checkEnoughCustodiansHaveSshKeys({
   roster,
 }: Pick<PreflightContext, 'remote' | 'roster'>): readonly PreflightFinding[] {
   if (remote === undefined || roster === undefined) return [];
-  const able = roster.shares.filter(({ ssh }) => ssh !== undefined).length;
-  const ok = able >= roster.threshold;
-  const finding = `${able} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
-  const mend =
+  const signerCount = roster.shares.filter(({ ssh }) => ssh !== undefined).length;
+  const ok = signerCount >= roster.threshold;
+  const finding = `${signerCount} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
+  const fix =
     "Add each custodian's SSH key fingerprint (ssh-keygen -lf) to their roster entry, under ssh, or run the ceremony without --remote.";
-  return [ok ? passedCheck(SSH_KEYS_CHECK, finding) : failedCheck(SSH_KEYS_CHECK, finding, mend)];
+  return [ok ? passedCheck(SSH_KEYS_CHECK, finding) : failedCheck(SSH_KEYS_CHECK, finding, fix)];
 }
 
 /**
@@ -266,12 +273,12 @@ export function checkNewCustodiansHaveSshKeys(
   custodians: readonly Custodian[],
 ): readonly PreflightFinding[] {
   if (remote === undefined) return [];
-  const without = custodians.filter(({ ssh }) => ssh === undefined).map(({ name }) => name);
-  if (without.length === 0) return [passedCheck(SSH_KEYS_CHECK, 'all new custodians have an SSH key')];
+  const namesWithoutKey = custodians.filter(({ ssh }) => ssh === undefined).map(({ name }) => name);
+  if (namesWithoutKey.length === 0) return [passedCheck(SSH_KEYS_CHECK, 'all new custodians have an SSH key')];
   return [
     failedCheck(
       SSH_KEYS_CHECK,
-      `no SSH key for ${without.join(', ')}; remote custodians must sign a receipt for their new share`,
+      `no SSH key for ${namesWithoutKey.join(', ')}; remote custodians must sign a receipt for their new share`,
       "Add each custodian's SSH key to the ceremony script, under ssh, or run the ceremony without --remote.",
     ),
   ];

@@ -41,13 +41,13 @@ const MEMBERSHIP_HINT =
  * Checks that Raft could lose a peer without losing the next writes. Every voter must be healthy, have been contacted
  * within 10 s, and reach the leader's current index within 10 s (healthy followers were seen to lag 2.5 to 5 s). With
  * three or more peers, the failure tolerance must be at least one.
- * @param patience milliseconds to wait before reporting a problem; use more after restarts.
+ * @param timeoutMs milliseconds to wait before reporting a problem; use more after restarts.
  * @param index a Raft index that autopilot must show for every peer. Autopilot's own numbers are seconds old.
  */
 export async function checkRaftVoters(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   session: PeerSession,
-  patience = CATCH_UP_TIMEOUT_MS,
+  timeoutMs = CATCH_UP_TIMEOUT_MS,
   index = 0,
 ): Promise<readonly PreflightFinding[]> {
   const { storageType } = await session.peer.sealStatus({ signal: run.signal });
@@ -58,24 +58,24 @@ export async function checkRaftVoters(
   }
   const first = await readState(run, session);
   if (!('servers' in first)) return [first];
-  const start = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
-  const deadline = Date.now() + patience;
+  const targetIndex = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
+  const deadline = Date.now() + timeoutMs;
   let state = first;
-  let faults = findVoterProblems(state, start, run.cluster.peers.length);
-  while (faults.length > 0 && Date.now() < deadline) {
+  let problems = findVoterProblems(state, targetIndex, run.cluster.peers.length);
+  while (problems.length > 0 && Date.now() < deadline) {
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     const next = await readState(run, session);
     if (!('servers' in next)) return [next];
     state = next;
-    faults = findVoterProblems(state, start, run.cluster.peers.length);
+    problems = findVoterProblems(state, targetIndex, run.cluster.peers.length);
   }
   const count = Object.keys(state.servers).length;
   const fix = count === run.cluster.peers.length ? LAGGING_PEER_HINT : MEMBERSHIP_HINT;
-  if (faults.length > 0) return faults.map((finding) => failedCheck(RAFT_VOTERS_CHECK_CODE, finding, fix));
+  if (problems.length > 0) return problems.map((finding) => failedCheck(RAFT_VOTERS_CHECK_CODE, finding, fix));
   return [
     passedCheck(
       RAFT_VOTERS_CHECK_CODE,
-      `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`,
+      `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${targetIndex}`,
     ),
   ];
 }
@@ -85,37 +85,37 @@ async function readState(
   session: PeerSession,
 ): Promise<AutopilotState | PreflightFinding> {
   const [method, path] = apiCall('readAutopilotState');
-  const reply = await session.inNamespace('').request(method, path, undefined, { signal: run.signal });
-  const parsed = v.safeParse(autopilot, getResponseData(reply));
-  if (reply.status === 200 && parsed.success) return parsed.output;
+  const response = await session.inNamespace('').request(method, path, undefined, { signal: run.signal });
+  const parsed = v.safeParse(autopilot, getResponseData(response));
+  if (response.status === 200 && parsed.success) return parsed.output;
   return failedCheck(
     RAFT_VOTERS_CHECK_CODE,
-    `cannot read the Raft autopilot state: ${toResponseError(session.peer.name, `GET ${path}`, reply).message}`,
+    `cannot read the Raft autopilot state: ${toResponseError(session.peer.name, `GET ${path}`, response).message}`,
     `Grant the ceremony token read on ${path}.`,
   );
 }
 
 /**
  * Describes the problems in an autopilot state.
- * @param start the index that every peer must have reached.
- * @param peers the number of peers in quorate.yaml.
+ * @param targetIndex the index that every peer must have reached.
+ * @param peerCount the number of peers in quorate.yaml.
  */
-export function findVoterProblems(state: AutopilotState, start: number, peers: number): string[] {
+export function findVoterProblems(state: AutopilotState, targetIndex: number, peerCount: number): string[] {
   const servers = Object.entries(state.servers);
-  const faults = servers.flatMap(([id, one]) => {
-    const name = one.name ?? id;
-    if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
-    if (parseGoDurationMs(one.last_contact) > MAX_LAST_CONTACT_MS)
-      return [`the last contact with ${name} was ${one.last_contact} ago`];
-    const behind = start - one.last_index;
-    if (behind > 0) return [`${name} is ${formatCount(behind, 'entry', 'entries')} behind`];
-    return one.healthy ? [] : [`${name} is not healthy`];
+  const problems = servers.flatMap(([id, member]) => {
+    const name = member.name ?? id;
+    if (member.status !== 'leader' && member.status !== 'voter') return [`${name} is not a voter (${member.status})`];
+    if (parseGoDurationMs(member.last_contact) > MAX_LAST_CONTACT_MS)
+      return [`the last contact with ${name} was ${member.last_contact} ago`];
+    const lag = targetIndex - member.last_index;
+    if (lag > 0) return [`${name} is ${formatCount(lag, 'entry', 'entries')} behind`];
+    return member.healthy ? [] : [`${name} is not healthy`];
   });
-  if (servers.length !== peers) {
-    faults.push(`Raft has ${servers.length} peers, but quorate.yaml lists ${peers}`);
+  if (servers.length !== peerCount) {
+    problems.push(`Raft has ${servers.length} peers, but quorate.yaml lists ${peerCount}`);
   }
-  if (servers.length >= 3 && state.failure_tolerance < 1) faults.push('the loss of one peer would stop the cluster');
-  return faults;
+  if (servers.length >= 3 && state.failure_tolerance < 1) problems.push('the loss of one peer would stop the cluster');
+  return problems;
 }
 
 /** Converts a Go duration (`1m2.5s`, `120ms`) to milliseconds. */

@@ -44,7 +44,7 @@ export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonySt
 
 export async function recordValidShareSet(
   run: CeremonyContext,
-  live: OldOrNewSharesVerdict,
+  verdict: OldOrNewSharesVerdict,
   finding: string,
 ): Promise<void> {
   await run.record({
@@ -52,7 +52,7 @@ export async function recordValidShareSet(
     code: VALID_SHARE_SET_CHECK,
     ok: true,
     finding,
-    facts: { set: live.set, by: live.by },
+    facts: { set: verdict.set, by: verdict.by },
   });
 }
 
@@ -60,23 +60,27 @@ async function resolveOutcome(run: CeremonyContext, plan: RotationPlan): Promise
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
   warnRotationOutcomeUnknown(run, attempt.events);
-  const live = await repair(run, plan);
-  const away = new Set(await cancelStaleKeyOperations(run, { tolerate: true }));
-  for (const name of await unsealRestartedPeers(run, plan, live)) away.add(name);
-  for (const peer of away) {
+  const verdict = await repair(run, plan);
+  const unavailable = new Set(await cancelStaleKeyOperations(run, { tolerate: true }));
+  for (const name of await unsealRestartedPeers(run, plan, verdict)) unavailable.add(name);
+  for (const peer of unavailable) {
     const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
     await recordAndShowNote(run, text);
   }
-  if (live.set === 'new') {
+  if (verdict.set === 'new') {
     run.people.say('  repaired: the NEW shares are valid');
-    await recordValidShareSet(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
+    await recordValidShareSet(run, verdict, `the NEW shares are valid, confirmed by ${verdict.by}`);
     return;
   }
   // Delete the backup before recording the attempt as failed, so that its shares are not mistaken for usable ones.
   await runWhenLeaderElected(run, async (leadership) => {
     await (await RotationOperation.on(leadership.session, plan.purpose)).deleteBackup();
   });
-  await recordValidShareSet(run, live, `the OLD shares are valid, confirmed by ${live.by}; the new shares are invalid`);
+  await recordValidShareSet(
+    run,
+    verdict,
+    `the OLD shares are valid, confirmed by ${verdict.by}; the new shares are invalid`,
+  );
   run.people.say('  repaired: the OLD shares are valid, as before the ceremony; the new shares are invalid.');
   throw new QuorateError('ceremony-interrupted', 'the rotation did not take effect: the OLD shares are still valid', {
     hint: 'Nothing is lost. Find the cause, then resume to start the rotation again. The invalid new shares can be destroyed.',
@@ -87,35 +91,35 @@ async function resolveOutcome(run: CeremonyContext, plan: RotationPlan): Promise
 async function unsealRestartedPeers(
   run: CeremonyContext,
   plan: RotationPlan,
-  live: OldOrNewSharesVerdict,
+  verdict: OldOrNewSharesVerdict,
 ): Promise<readonly string[]> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return [];
   const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
-  await tryShareSetsOnSealedPeers(run, live.set === 'new' ? sets : sets.reverse());
-  const surveys = await fetchClusterStatus(run);
-  return surveys.flatMap(({ peer, state }) => (state === 'sealed' ? [peer.name] : []));
+  await tryShareSetsOnSealedPeers(run, verdict.set === 'new' ? sets : sets.reverse());
+  const statuses = await fetchClusterStatus(run);
+  return statuses.flatMap(({ peer, state }) => (state === 'sealed' ? [peer.name] : []));
 }
 
 /**
- * Repeats `look` until the outcome of the rotation's final request is known.
- * @param look checks and repairs the cluster; returns undefined to start again.
- * @param again the texts to show and to record after a transient error.
+ * Repeats `checkAndRepair` until the outcome of the rotation's final request is known.
+ * @param checkAndRepair checks and repairs the cluster; returns undefined to start again.
+ * @param retryMessages the texts to show and to record after a transient error.
  */
 export async function retryUntilRotationOutcomeKnown<T>(
   run: CeremonyContext,
-  look: () => Promise<T | undefined>,
-  again: { readonly say: string; readonly note: string },
+  checkAndRepair: () => Promise<T | undefined>,
+  retryMessages: { readonly say: string; readonly note: string },
 ): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
+  for (let attempts = 1; ; attempts += 1) {
     try {
-      const found = await look();
-      if (found !== undefined) return found;
+      const result = await checkAndRepair();
+      if (result !== undefined) return result;
     } catch (error) {
-      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || tries >= MAX_ATTEMPTS) throw error;
-      run.people.say(`  ${error.message}. ${again.say}`);
+      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || attempts >= MAX_ATTEMPTS) throw error;
+      run.people.say(`  ${error.message}. ${retryMessages.say}`);
       await run.record({
         event: 'note',
-        text: `cannot determine the rotation's outcome yet: ${error.code}; ${again.note}`,
+        text: `cannot determine the rotation's outcome yet: ${error.code}; ${retryMessages.note}`,
       });
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }
@@ -126,34 +130,34 @@ export function warnRotationOutcomeUnknown(
   run: CeremonyContext,
   events: ReturnType<typeof requireRotationAttempt>['events'],
 ): void {
-  const lost = events.findLast((event) => event.event === 'request' && event.actual['said'] !== undefined);
-  const why = lost?.event === 'request' ? String(lost.actual['said']) : 'quorate was interrupted';
-  const where = lost?.event === 'request' ? ` on ${lost.peer}` : '';
+  const lostRequest = events.findLast((event) => event.event === 'request' && event.actual['said'] !== undefined);
+  const reason = lostRequest?.event === 'request' ? String(lostRequest.actual['said']) : 'quorate was interrupted';
+  const location = lostRequest?.event === 'request' ? ` on ${lostRequest.peer}` : '';
   run.people.say('');
-  run.people.say(`!!  The outcome of the rotation's final request${where} is unknown (${why}).`);
+  run.people.say(`!!  The outcome of the rotation's final request${location} is unknown (${reason}).`);
   run.people.say(`!!  Do not restart, seal or upgrade any peer of ${run.cluster.name} until this is resolved.`);
   run.people.say('');
 }
 
 /** Repairs the cluster and returns the valid set of shares. Records each intermediate result. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
-  const opened = { without: 0 };
-  const leading: RunOnActiveNode = (work) =>
-    runWhenLeaderElected(run, work, () => unsealForElection(run, plan, opened));
+  const unseals = { without: 0 };
+  const onActiveNode: RunOnActiveNode = (work) =>
+    runWhenLeaderElected(run, work, () => unsealForElection(run, plan, unseals));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
-  const look = async (): Promise<OldOrNewSharesVerdict> => {
+  const checkAndRepair = async (): Promise<OldOrNewSharesVerdict> => {
     // After a crash of all peers there is no election to wait for.
     const isAllDown = isJustResumed && !(await areEnoughPeersUnsealed(run, 'one'));
     isJustResumed = false;
-    if (isAllDown) await unsealForElection(run, plan, opened);
-    const given = await leading((leadership) => {
-      opened.without = 0;
+    if (isAllDown) await unsealForElection(run, plan, unseals);
+    const verdict = await onActiveNode((leadership) => {
+      unseals.without = 0;
       return resubmitNewShares(run, plan, leadership);
     });
-    return given ?? findValidShareSet(run, plan, leading);
+    return verdict ?? findValidShareSet(run, plan, onActiveNode);
   };
-  return retryUntilRotationOutcomeKnown(run, look, {
+  return retryUntilRotationOutcomeKnown(run, checkAndRepair, {
     say: 'Checking again; nothing was cancelled.',
     note: 'checking again',
   });
@@ -166,14 +170,16 @@ async function resubmitNewShares(
   leadership: ActiveNodeSession,
 ): Promise<OldOrNewSharesVerdict | undefined> {
   const operation = await RotationOperation.on(leadership.session, plan.purpose);
-  const held = (await operation.holds(requireRotationAttempt(run).nonce)) ? await operation.verification() : undefined;
-  if (held === undefined) return undefined;
-  const count = `${held.progress} of ${held.threshold}`;
+  const verification = (await operation.holds(requireRotationAttempt(run).nonce))
+    ? await operation.verification()
+    : undefined;
+  if (verification === undefined) return undefined;
+  const count = `${verification.progress} of ${verification.threshold}`;
   run.people.say(
     `  ${operation.peer} is active and still has the pending verification of the new shares (${count} submitted). Nothing was cancelled.`,
   );
   run.people.say(
-    `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whether or not the interrupted request took effect.`,
+    `  Submit ${verification.threshold} new shares again to complete the rotation on ${operation.peer}, whether or not the interrupted request took effect.`,
   );
   await run.record({
     event: 'note',
@@ -181,10 +187,10 @@ async function resubmitNewShares(
   });
   const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan));
   if (outcome.kind === 'complete') return { set: 'new', by: 'giving the new shares again' };
-  const why = outcome.kind === 'open' ? outcome.why : outcome.kind;
+  const reason = outcome.kind === 'open' ? outcome.why : outcome.kind;
   throw new QuorateError(
     'leader-changed',
-    `the new shares were submitted again, but the server did not confirm the rotation: ${why}`,
+    `the new shares were submitted again, but the server did not confirm the rotation: ${reason}`,
   );
 }
 
@@ -195,9 +201,9 @@ async function resubmitNewShares(
 async function unsealForElection(
   run: CeremonyContext,
   plan: RotationPlan,
-  opened: { without: number },
+  unseals: { without: number },
 ): Promise<boolean> {
-  if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
+  if (unseals.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
     run.people.say(
       '!!  The peers unseal, but exit as soon as they become active: the root key was only partly written.',
     );
@@ -207,30 +213,30 @@ async function unsealForElection(
   const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
   const outcome = await unsealAfterCrash(run, plan.purpose === 'rotate-root-key' ? sets : [], 'a majority');
   if (outcome === 'refused' && !(await areEnoughPeersUnsealed(run, 'one'))) throw createNoValidSharesError(run);
-  if (outcome === 'opened') opened.without += 1;
+  if (outcome === 'opened') unseals.without += 1;
   return outcome === 'opened';
 }
 
 /**
  * Waits for a leader, then runs `work` on it.
- * @param openAgain called while there is no leader; returns true if it unsealed peers.
+ * @param tryUnseal called while there is no leader; returns true if it unsealed peers.
  */
 export async function runWhenLeaderElected<T>(
   run: CeremonyContext,
   work: (leadership: ActiveNodeSession) => Promise<T>,
-  openAgain: () => Promise<boolean> = () => Promise.resolve(false),
+  tryUnseal: () => Promise<boolean> = () => Promise.resolve(false),
 ): Promise<T> {
   const deadline = Date.now() + LEADER_TIMEOUT_MS;
-  let told = false;
+  let hasReportedWait = false;
   for (;;) {
     let leadership: ActiveNodeSession | undefined;
     try {
       leadership = await ActiveNodeSession.find(run);
     } catch (error) {
       if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || Date.now() > deadline) throw error;
-      if (!told) run.people.say('  Waiting for an active node; nothing was cancelled.');
-      told = true;
-      if (error.code === 'not-ready' && (await openAgain())) continue;
+      if (!hasReportedWait) run.people.say('  Waiting for an active node; nothing was cancelled.');
+      hasReportedWait = true;
+      if (error.code === 'not-ready' && (await tryUnseal())) continue;
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
       continue;
     }

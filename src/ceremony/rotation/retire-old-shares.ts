@@ -80,14 +80,15 @@ function explainSkippedDrill(
 }
 
 async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan): Promise<void> {
-  const drilled = findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], OLD_SHARES_CHECK_CODE).map(
-    ({ ok }) => ok,
-  );
-  if (drilled.includes(true)) return;
-  const none = explainSkippedDrill(run.roster, plan);
-  if (none !== undefined && drilled.length === 0) {
-    await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: none });
-    run.people.say(`  ${none}`);
+  const earlierResults = findRecordedChecks(
+    getCurrentRotationAttempt(run.events)?.events ?? [],
+    OLD_SHARES_CHECK_CODE,
+  ).map(({ ok }) => ok);
+  if (earlierResults.includes(true)) return;
+  const skipReason = explainSkippedDrill(run.roster, plan);
+  if (skipReason !== undefined && earlierResults.length === 0) {
+    await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: skipReason });
+    run.people.say(`  ${skipReason}`);
     return;
   }
   let opens: boolean;
@@ -97,7 +98,7 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
     }));
   } catch (error) {
     // Once the servers have accepted the old shares, only a drill that rejects them is sufficient.
-    if (!isQuorateError(error, 'ceremony-interrupted') || drilled.length > 0) throw error;
+    if (!isQuorateError(error, 'ceremony-interrupted') || earlierResults.length > 0) throw error;
     const question = 'Too few old shares were entered to verify that the servers reject them.';
     if (!(await run.people.acceptException(question, 'go on'))) throw error;
     await run.record({

@@ -57,7 +57,9 @@ export class RotationOperation {
 
   /** @throws QuorateError `denied`, `sealed`, `server-error` (also if the seal has no shares of this kind). */
   async status(): Promise<KeyOperationStatus> {
-    return parseKeyOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
+    return parseKeyOperationStatus(
+      await this.#requestOrThrow(...apiCall('readRotationStatus', { operation: this.path })),
+    );
   }
 
   /**
@@ -66,16 +68,16 @@ export class RotationOperation {
    */
   async start(request: RotationRequest): Promise<KeyOperationStatus & { readonly replyText: string }> {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
-    const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
-    const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
+    const shareFields = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
+    const body = { secret_shares: shares, secret_threshold: threshold, ...shareFields };
     const path = readPath('readRotationStatus', { operation: this.path });
-    const reply = await requestKeyOperationStart(this.session, path, body);
-    if (isKeyOperationAlreadyInProgress(reply)) {
+    const response = await requestKeyOperationStart(this.session, path, body);
+    if (isKeyOperationAlreadyInProgress(response)) {
       throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
         hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
       });
     }
-    return { ...parseKeyOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
+    return { ...parseKeyOperationStatus(this.#requireSuccess('PUT', path, response)), replyText: response.text };
   }
 
   /** Cancels the rotation and its verification, as `cancelKeyOperation` does. The old shares stay valid. */
@@ -97,11 +99,11 @@ export class RotationOperation {
   /** Returns the server's backup of the new shares, or undefined if there is none. */
   async backup(): Promise<Backup | undefined> {
     const [method, path] = this.#backupCalls().read;
-    const reply = await this.session.request(method, path);
-    const none = reply.errors.some((line) => line.includes('no backed-up keys'));
-    if (reply.status === 404 || none) return undefined;
-    if (reply.status !== 200) throw toResponseError(this.peer, `GET ${path}`, reply);
-    const { nonce, keys_base64: keys } = getResponseData(reply);
+    const response = await this.session.request(method, path);
+    const hasNoBackup = response.errors.some((line) => line.includes('no backed-up keys'));
+    if (response.status === 404 || hasNoBackup) return undefined;
+    if (response.status !== 200) throw toResponseError(this.peer, `GET ${path}`, response);
+    const { nonce, keys_base64: keys } = getResponseData(response);
     const entries = typeof keys === 'object' && keys !== null ? Object.entries(keys) : [];
     return {
       nonce: typeof nonce === 'string' ? nonce : '',
@@ -112,23 +114,23 @@ export class RotationOperation {
   }
 
   async deleteBackup(): Promise<void> {
-    await this.#must(...this.#backupCalls().delete);
+    await this.#requestOrThrow(...this.#backupCalls().delete);
   }
 
   #backupCalls(): { readonly read: ApiCall<'GET'>; readonly delete: ApiCall<'DELETE'> } {
-    const at = { operation: this.path };
+    const params = { operation: this.path };
     // Vault's paths are irregular: sys/rekey/backup, sys/rekey/recovery-key-backup.
     return this.path === 'sys/rekey-recovery-key'
       ? { read: apiCall('readRecoveryShareBackup'), delete: apiCall('deleteRecoveryShareBackup') }
-      : { read: apiCall('readShareBackup', at), delete: apiCall('deleteShareBackup', at) };
+      : { read: apiCall('readShareBackup', params), delete: apiCall('deleteShareBackup', params) };
   }
 
-  async #must(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse> {
-    return this.#accepted(method, path, await this.session.request(method, path, body));
+  async #requestOrThrow(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse> {
+    return this.#requireSuccess(method, path, await this.session.request(method, path, body));
   }
 
-  #accepted(method: HttpMethod, path: string, reply: VaultResponse): VaultResponse {
-    if (reply.status >= 200 && reply.status < 300) return reply;
-    throw toResponseError(this.peer, `${method} ${path}`, reply);
+  #requireSuccess(method: HttpMethod, path: string, response: VaultResponse): VaultResponse {
+    if (response.status >= 200 && response.status < 300) return response;
+    throw toResponseError(this.peer, `${method} ${path}`, response);
   }
 }

@@ -7,11 +7,7 @@ import {
 } from '../cluster/ceremony-lock-steps.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
-import {
-  createVerifyKeyByRestartStep,
-  createTestNewSharesStep,
-  unsealPeersWithNewShares,
-} from './verify-by-restart.ts';
+import { createRestartTestStep, createTestNewSharesStep, unsealPeersWithNewShares } from './verify-by-restart.ts';
 import { createNamespaceUnsealCheckStep } from './verify-by-unsealing-namespace.ts';
 import { createCollectSharesStep, createSaveSharesStep, createConfirmShareDecryptionStep } from './issue-shares.ts';
 import type { RotationPlan } from './plan.ts';
@@ -40,7 +36,7 @@ export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[]
 function proofStep(plan: RotationPlan): CeremonyStep {
   if (plan.purpose !== 'rotate-root-key') return createTestNewSharesStep(plan);
   return plan.namespace === undefined
-    ? createVerifyKeyByRestartStep(plan)
+    ? createRestartTestStep(plan)
     : createNamespaceUnsealCheckStep(plan, plan.namespace);
 }
 
@@ -57,8 +53,8 @@ async function canReleaseLock(run: CeremonyContext): Promise<boolean> {
 }
 
 async function isClusterSealed(run: CeremonyContext): Promise<boolean> {
-  const surveys = await fetchClusterStatus(run);
-  return surveys.some(({ state }) => state === 'sealed') && surveys.every(({ state }) => state !== 'active');
+  const statuses = await fetchClusterStatus(run);
+  return statuses.some(({ state }) => state === 'sealed') && statuses.every(({ state }) => state !== 'active');
 }
 
 export function createRotationLockStep(plan?: RotationPlan): CeremonyStep {

@@ -25,7 +25,7 @@ const LEADER_CHANGE_DELAY_MS = 2000;
  * change, cancels everything and starts again, unless the final request may have been sent, which must be resolved
  * first. Cancels the rotation if `work` fails, and leaves it unchanged if `work` succeeds.
  */
-export async function withRotationOperation<T>(
+export async function withStartedRotation<T>(
   run: CeremonyContext,
   purpose: KeyRotationKind,
   use: StartedRotation['use'],
@@ -33,8 +33,8 @@ export async function withRotationOperation<T>(
   work: (started: StartedRotation) => Promise<T>,
   options: { readonly tolerate?: boolean } = {},
 ): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
-    await cancelStaleKeyOperations(run, { tolerate: options.tolerate === true || tries > 1 });
+  for (let attempts = 1; ; attempts += 1) {
+    await cancelStaleKeyOperations(run, { tolerate: options.tolerate === true || attempts > 1 });
     let leadership: ActiveNodeSession | undefined;
     let operation: RotationOperation | undefined;
     try {
@@ -47,8 +47,13 @@ export async function withRotationOperation<T>(
       // An abandoned operation would block others, or reappear later.
       if (leadership !== undefined && operation !== undefined)
         await cancelOwnRotation(run, leadership, operation).catch(() => undefined);
-      const unsettled = use === 'rotation' && getCurrentRotationAttempt(run.events)?.lastCallSent === true;
-      if (!isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code) || tries === MAX_ATTEMPTS || unsettled)
+      const isOutcomeUnknown = use === 'rotation' && getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+      if (
+        !isQuorateError(error) ||
+        !FAILOVER_ERROR_CODES.has(error.code) ||
+        attempts === MAX_ATTEMPTS ||
+        isOutcomeUnknown
+      )
         throw error;
       run.people.say(`${error.message}. The ${use} starts again from the beginning; submit the shares again.`);
       await run.record({
@@ -104,8 +109,10 @@ async function wasLastShareNeverSubmitted(
   const { signal } = new AbortController(); // also after Ctrl-C
   await leadership.check({ signal });
   const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
-  const counted = receipts.every(({ said }) => said.every(({ answer }) => ['counted', 'again'].includes(answer)));
-  return counted && progress < required;
+  const wereAllCounted = receipts.every(({ said }) =>
+    said.every(({ answer }) => ['counted', 'again'].includes(answer)),
+  );
+  return wereAllCounted && progress < required;
 }
 
 async function start(

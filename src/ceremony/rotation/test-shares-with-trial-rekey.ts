@@ -4,7 +4,7 @@ import { collectCurrentShares, type StartedRotation } from './collect-shares.ts'
 import type { KeyRotationKind } from './rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
-import { withRotationOperation } from './start-and-cancel-rotation.ts';
+import { withStartedRotation } from './start-and-cancel-rotation.ts';
 
 interface DrillResult {
   readonly opens: boolean;
@@ -44,7 +44,7 @@ export async function runShareDrill(
     return { opens: outcome.kind === 'complete', givers: outcome.kind === 'complete' ? outcome.givers : [] };
   };
   const tolerate = options.tolerate ?? false;
-  const drilled = await withRotationOperation(run, purpose, 'drill', request, attempt, { tolerate });
+  const result = await withStartedRotation(run, purpose, 'drill', request, attempt, { tolerate });
   await cancelStaleKeyOperations(run, { tolerate });
-  return drilled;
+  return result;
 }

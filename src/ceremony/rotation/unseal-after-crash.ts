@@ -24,18 +24,18 @@ type RequiredUnsealedPeers = 'one' | 'a majority';
 export async function unsealAfterCrash(
   run: CeremonyContext,
   sets: readonly ShareSet[],
-  enough: RequiredUnsealedPeers = 'one',
+  required: RequiredUnsealedPeers = 'one',
 ): Promise<'opened' | 'waiting' | 'refused'> {
-  if (await areEnoughPeersUnsealed(run, enough)) return 'waiting';
+  if (await areEnoughPeersUnsealed(run, required)) return 'waiting';
   run.people.say('');
-  const which = (await areEnoughPeersUnsealed(run, 'one')) ? 'Too few peers' : 'No peer';
+  const subject = (await areEnoughPeersUnsealed(run, 'one')) ? 'Too few peers' : 'No peer';
   run.people.say(
-    `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The rotation's outcome now depends on the data on disk.`,
+    `!!  ${subject} of ${run.cluster.name} ${subject === 'No peer' ? 'is' : 'are'} still unsealed. The rotation's outcome now depends on the data on disk.`,
   );
   await promptToStartServers(run);
-  if (sets.length === 0 || (await areEnoughPeersUnsealed(run, enough))) return 'waiting';
-  const opened = await tryShareSetsOnSealedPeers(run, sets);
-  return opened.size > 0 ? 'opened' : 'refused';
+  if (sets.length === 0 || (await areEnoughPeersUnsealed(run, required))) return 'waiting';
+  const setByPeer = await tryShareSetsOnSealedPeers(run, sets);
+  return setByPeer.size > 0 ? 'opened' : 'refused';
 }
 
 /**
@@ -46,7 +46,7 @@ export async function tryShareSetsOnSealedPeers(
   run: CeremonyContext,
   sets: readonly ShareSet[],
 ): Promise<ReadonlyMap<string, string>> {
-  const opened = new Map<string, string>();
+  const setByPeer = new Map<string, string>();
   for (const set of sets) {
     const sealed = (await fetchStatuses(run)).flatMap(({ state, peer, seal }): SealedPeer[] =>
       state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
@@ -54,20 +54,20 @@ export async function tryShareSetsOnSealedPeers(
     if (sealed.length === 0) break;
     const names = sealed.map(({ peer }) => peer.name).join(', ');
     run.people.say(`  Trying ${set.name} on ${names}; invalid shares are rejected and change nothing.`);
-    const open = await tryShareSet(run, sealed, set);
-    for (const name of open) opened.set(name, set.name);
+    const unsealed = await tryShareSet(run, sealed, set);
+    for (const name of unsealed) setByPeer.set(name, set.name);
     const finding =
-      open.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${open.join(', ')}`;
-    await run.record({ event: 'check', code: REOPENED_CHECK, ok: open.length > 0, finding: finding.slice(0, 390) });
+      unsealed.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${unsealed.join(', ')}`;
+    await run.record({ event: 'check', code: REOPENED_CHECK, ok: unsealed.length > 0, finding: finding.slice(0, 390) });
     run.people.say(`  ${finding}`);
   }
-  return opened;
+  return setByPeer;
 }
 
-export async function areEnoughPeersUnsealed(run: CeremonyContext, enough: RequiredUnsealedPeers): Promise<boolean> {
-  const surveys = await fetchStatuses(run);
-  const open = surveys.filter(isPeerUnsealed).length;
-  return enough === 'one' ? open > 0 : open * 2 > surveys.length;
+export async function areEnoughPeersUnsealed(run: CeremonyContext, required: RequiredUnsealedPeers): Promise<boolean> {
+  const statuses = await fetchStatuses(run);
+  const unsealedCount = statuses.filter(isPeerUnsealed).length;
+  return required === 'one' ? unsealedCount > 0 : unsealedCount * 2 > statuses.length;
 }
 
 function fetchStatuses(run: CeremonyContext): Promise<readonly PeerStatus[]> {
@@ -76,17 +76,17 @@ function fetchStatuses(run: CeremonyContext): Promise<readonly PeerStatus[]> {
 
 /** Has the operators start the unreachable servers. A majority is enough: one server may be unrecoverable. */
 async function promptToStartServers(run: CeremonyContext): Promise<void> {
-  const mute = (surveys: readonly PeerStatus[]): readonly PeerStatus[] =>
-    surveys.filter(({ state }) => state === 'unreachable');
-  const down = mute(await fetchStatuses(run));
+  const filterUnreachable = (statuses: readonly PeerStatus[]): readonly PeerStatus[] =>
+    statuses.filter(({ state }) => state === 'unreachable');
+  const down = filterUnreachable(await fetchStatuses(run));
   if (down.length === 0) return;
   const names = down.map(({ peer }) => peer.name).join(', ');
   await promptUntilManualStepVerified(run, {
     say: `Start the servers that are down, with their existing data: ${names}. Do not touch running servers.`,
     async why() {
-      const left = mute(await fetchStatuses(run));
-      if (left.length * 2 < run.cluster.peers.length) return undefined;
-      return left.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
+      const stillDown = filterUnreachable(await fetchStatuses(run));
+      if (stillDown.length * 2 < run.cluster.peers.length) return undefined;
+      return stillDown.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
     },
   });
 }
@@ -104,6 +104,6 @@ async function tryShareSet(
   } catch (error) {
     if (!isQuorateError(error, 'shares-wrong')) throw error;
   }
-  const open = (await fetchStatuses(run)).filter(isPeerUnsealed).map(({ peer }) => peer.name);
-  return sealed.map(({ peer }) => peer.name).filter((name) => open.includes(name));
+  const unsealed = (await fetchStatuses(run)).filter(isPeerUnsealed).map(({ peer }) => peer.name);
+  return sealed.map(({ peer }) => peer.name).filter((name) => unsealed.includes(name));
 }

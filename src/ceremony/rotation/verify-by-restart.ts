@@ -21,11 +21,11 @@ const STATUS_TIMEOUT_MS = 5000;
 const NEW_KEY_VERIFIED_CHECK = 'cold';
 
 /** Verifies the new shares conclusively, by unsealing a restarted peer that has only the data on its disk. */
-export function createVerifyKeyByRestartStep(plan: RotationPlan): CeremonyStep {
-  const which = plan.cold ?? 'one standby';
+export function createRestartTestStep(plan: RotationPlan): CeremonyStep {
+  const target = plan.cold ?? 'one standby';
   return {
     id: 'cold',
-    title: `restart ${which} and unseal it with the new shares`,
+    title: `restart ${target} and unseal it with the new shares`,
     who: 'administrator, custodians',
     done: isNewKeyVerified,
     run: (run) => restartAndUnseal(run, plan),
@@ -63,10 +63,10 @@ export function recordNewKeyVerified(run: CeremonyContext, finding: string): Pro
  * their disks, so success also verifies the new key.
  * @throws QuorateError `outcome-unknown` if the new shares unseal no peer.
  */
-export async function unsealAfterCrashWithNewShares(run: CeremonyContext, fresh: ShareSet): Promise<void> {
-  const crashed = await unsealAfterCrash(run, [fresh]);
-  if (crashed === 'refused') throw createNoValidSharesError(run);
-  if (crashed !== 'opened') return;
+export async function unsealAfterCrashWithNewShares(run: CeremonyContext, newShares: ShareSet): Promise<void> {
+  const outcome = await unsealAfterCrash(run, [newShares]);
+  if (outcome === 'refused') throw createNoValidSharesError(run);
+  if (outcome !== 'opened') return;
   await recordNewKeyVerified(
     run,
     'all peers were down, and only the new shares were used to unseal the restarted peers',
@@ -79,13 +79,16 @@ export async function unsealAfterCrashWithNewShares(run: CeremonyContext, fresh:
  * ceremony lists yet; if all restarted, there is no leader until then. Unsealing such a peer also verifies the new key.
  */
 export async function unsealPeersWithNewShares(run: CeremonyContext, plan: RotationPlan): Promise<void> {
-  const fresh = getNewShareSet(run, plan);
-  await unsealAfterCrashWithNewShares(run, fresh);
+  const newShares = getNewShareSet(run, plan);
+  await unsealAfterCrashWithNewShares(run, newShares);
   if (plan.namespace !== undefined) return;
-  const opened = await tryShareSetsOnSealedPeers(run, [fresh, getCurrentShareSet(run, 'the old shares')]);
-  const byNew = [...opened].flatMap(([name, set]) => (set === fresh.name ? [name] : []));
-  if (byNew.length === 0 || isNewKeyVerified(run)) return;
-  await recordNewKeyVerified(run, `${byNew.join(', ')} was sealed, then unsealed with only the new shares`);
+  const setByPeer = await tryShareSetsOnSealedPeers(run, [newShares, getCurrentShareSet(run, 'the old shares')]);
+  const unsealedWithNewShares = [...setByPeer].flatMap(([name, set]) => (set === newShares.name ? [name] : []));
+  if (unsealedWithNewShares.length === 0 || isNewKeyVerified(run)) return;
+  await recordNewKeyVerified(
+    run,
+    `${unsealedWithNewShares.join(', ')} was sealed, then unsealed with only the new shares`,
+  );
 }
 
 async function restartAndUnseal(run: CeremonyContext, plan: RotationPlan): Promise<void> {
@@ -102,9 +105,9 @@ async function restartAndUnseal(run: CeremonyContext, plan: RotationPlan): Promi
       { hint: 'Unseal the peer with the old shares, wait until it has caught up, then resume.' },
     );
   }
-  const [still] = await unsealPeers(run, [{ peer, seal }], { set });
-  if (still !== undefined) {
-    throw new QuorateError('not-ready', `${still.peer}: ${still.why}`, {
+  const [failure] = await unsealPeers(run, [{ peer, seal }], { set });
+  if (failure !== undefined) {
+    throw new QuorateError('not-ready', `${failure.peer}: ${failure.why}`, {
       hint: 'Resume the ceremony with more shares.',
     });
   }
@@ -114,28 +117,28 @@ async function restartAndUnseal(run: CeremonyContext, plan: RotationPlan): Promi
 
 /** Chooses the peer named in the script, else one that an interruption left sealed, else a standby. */
 export async function choosePeerToRestart(run: CeremonyContext, plan: Pick<RotationPlan, 'cold'>): Promise<Peer> {
-  const surveys = await fetchClusterStatus(run);
-  const named = plan.cold === undefined ? undefined : surveys.find(({ peer }) => peer.name === plan.cold);
-  const sealed = surveys.find(({ state }) => state === 'sealed');
-  const standby = surveys.findLast(({ state }) => state === 'standby');
-  const chosen = named ?? sealed ?? standby ?? surveys[0];
+  const statuses = await fetchClusterStatus(run);
+  const named = plan.cold === undefined ? undefined : statuses.find(({ peer }) => peer.name === plan.cold);
+  const sealed = statuses.find(({ state }) => state === 'sealed');
+  const standby = statuses.findLast(({ state }) => state === 'standby');
+  const chosen = named ?? sealed ?? standby ?? statuses[0];
   if (chosen === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return chosen.peer;
 }
 
 /** Has an operator restart the peer, and returns its seal status once it is sealed. */
 async function promptForRestart(run: CeremonyContext, peer: Peer): Promise<SealStatus> {
-  for (let asked = 0; asked < MAX_RESTART_PROMPTS; asked += 1) {
+  for (let prompts = 0; prompts < MAX_RESTART_PROMPTS; prompts += 1) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
     if (seal?.sealed === true) return seal;
-    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    await performManualStep(run, say, { task: { action: 'restart', peer: peer.name } });
+    const instruction = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    await performManualStep(run, instruction, { task: { action: 'restart', peer: peer.name } });
     const deadline = Date.now() + RESTART_TIMEOUT_MS;
     while (Date.now() < deadline) {
-      const now = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
-      if (now?.sealed === true && now.initialised) return now;
+      const current = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
+      if (current?.sealed === true && current.initialised) return current;
       // The peer is still unsealed, so it was not restarted.
-      if (now?.sealed === false && Date.now() > deadline - RESTART_TIMEOUT_MS + 5000) break;
+      if (current?.sealed === false && Date.now() > deadline - RESTART_TIMEOUT_MS + 5000) break;
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }
     run.people.say(`  ${peer.name} is not sealed.`);

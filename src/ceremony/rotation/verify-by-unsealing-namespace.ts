@@ -37,22 +37,22 @@ export function createNamespaceUnsealCheckStep(plan: RotationPlan, namespace: st
 
 async function sealAndUnsealNamespace(run: CeremonyContext, plan: RotationPlan, namespace: string): Promise<void> {
   const set = getNewShareSet(run, plan);
-  const held: SubmittedShare[] = [];
+  const shares: SubmittedShare[] = [];
   try {
     // If the namespace is already sealed, this step was interrupted: continue with the unseal.
     if ((await selectPeersToUnseal(run, await fetchClusterStatus(run))).sealed.length === 0) {
       await waitForRaftReplication(run, true);
       // Remote custodians keep their shares; taking part in the drill shows that they are available.
-      const isRoom = run.remote === undefined;
+      const isLocal = run.remote === undefined;
       if (
-        isRoom &&
-        (await collectSharesLocally(run, set, plan.threshold, (one) => held.push(one))).size < plan.threshold
+        isLocal &&
+        (await collectSharesLocally(run, set, plan.threshold, (one) => shares.push(one))).size < plan.threshold
       ) {
         throw new QuorateError('ceremony-interrupted', 'too few new shares were entered; nothing was sealed', {
           hint: 'Resume the ceremony when enough custodians are present.',
         });
       }
-      const { opens } = await runShareDrill(withReplayedShares(run, held), plan.purpose, set, {
+      const { opens } = await runShareDrill(withReplayedShares(run, shares), plan.purpose, set, {
         refusalIsAnswer: true,
       });
       if (!opens) {
@@ -62,24 +62,24 @@ async function sealAndUnsealNamespace(run: CeremonyContext, plan: RotationPlan, 
       }
       await seal(run, namespace);
     }
-    await unseal(withReplayedShares(run, held), set, plan, namespace);
+    await unseal(withReplayedShares(run, shares), set, plan, namespace);
   } finally {
-    for (const { share } of held.splice(0)) share.bytes.wipe();
+    for (const { share } of shares.splice(0)) share.bytes.wipe();
   }
   await recordNewKeyVerified(run, `${namespace} was sealed, then unsealed with only the new shares`);
   run.people.say(`  verified by sealing and unsealing ${namespace}: the NEW shares are valid`);
-  const [behind] = await waitForNamespaceStandbys(run, FOLLOWER_TIMEOUT_MS);
-  if (behind === undefined) return;
-  throw new QuorateError('not-ready', `${behind.peer}: ${behind.why}`, {
+  const [lagging] = await waitForNamespaceStandbys(run, FOLLOWER_TIMEOUT_MS);
+  if (lagging === undefined) return;
+  throw new QuorateError('not-ready', `${lagging.peer}: ${lagging.why}`, {
     hint: 'Find out why the peer does not follow the leader, fix it, then resume the ceremony.',
   });
 }
 
-/** Returns a context that answers share prompts from `held`, in order, and then asks the custodians. */
-function withReplayedShares(run: CeremonyContext, held: readonly SubmittedShare[]): CeremonyContext {
-  const left = [...held];
+/** Returns a context that answers share prompts from `shares`, in order, and then asks the custodians. */
+function withReplayedShares(run: CeremonyContext, shares: readonly SubmittedShare[]): CeremonyContext {
+  const remaining = [...shares];
   const nextShare: CeremonyContext['people']['nextShare'] = async (request): Promise<ShareInput | null> => {
-    const next = left.shift();
+    const next = remaining.shift();
     return next === undefined ? run.people.nextShare(request) : { text: encodeShareAsHex(next.share) };
   };
   return overrideCeremonyContext(run, { people: { nextShare } });
@@ -92,9 +92,13 @@ async function seal(run: CeremonyContext, namespace: string): Promise<void> {
     const { status } = await session.inNamespace('').request('POST', peer.sealPath, {});
     await run.record({ event: 'write', peer: peer.name, request: `POST ${peer.sealPath}`, fields: [], status });
     const { signal } = run;
-    const look = (): Promise<SealStatus> => peer.sealStatus({ signal });
+    const fetchStatus = (): Promise<SealStatus> => peer.sealStatus({ signal });
     const isSealed = ({ sealed }: SealStatus): boolean => sealed;
-    if (isSealed(await pollUntil(look, isSealed, { timeoutMs: SEAL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal })))
+    if (
+      isSealed(
+        await pollUntil(fetchStatus, isSealed, { timeoutMs: SEAL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal }),
+      )
+    )
       return;
     throw new QuorateError('not-ready', `${namespace} is still unsealed (status ${status})`, {
       hint: `Grant the ceremony token update on ${peer.sealPath}, then resume the ceremony.`,
@@ -104,16 +108,16 @@ async function seal(run: CeremonyContext, namespace: string): Promise<void> {
 
 async function unseal(run: CeremonyContext, set: ShareSet, plan: RotationPlan, namespace: string): Promise<void> {
   const { sealed, away } = await selectPeersToUnseal(run, await fetchClusterStatus(run));
-  for (const { seal: wants } of sealed) {
-    if (wants.threshold === plan.threshold && wants.shares === plan.shares) continue;
-    const numbers = `${wants.threshold} of ${wants.shares}`;
-    throw new QuorateError('not-ready', `${namespace} still requires ${numbers} shares, as before the rotation`, {
+  for (const { seal: status } of sealed) {
+    if (status.threshold === plan.threshold && status.shares === plan.shares) continue;
+    const counts = `${status.threshold} of ${status.shares}`;
+    throw new QuorateError('not-ready', `${namespace} still requires ${counts} shares, as before the rotation`, {
       hint: `Run quorate unseal --namespace ${namespace} with the old shares. Then resume the ceremony.`,
     });
   }
-  const [still] = await unsealPeers(run, sealed, { set, absent: away });
-  if (still === undefined) return;
-  throw new QuorateError('not-ready', `${namespace} is sealed: ${still.why}`, {
+  const [failure] = await unsealPeers(run, sealed, { set, absent: away });
+  if (failure === undefined) return;
+  throw new QuorateError('not-ready', `${namespace} is sealed: ${failure.why}`, {
     hint: 'Resume the ceremony with more of the new shares.',
   });
 }

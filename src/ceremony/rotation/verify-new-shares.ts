@@ -30,13 +30,13 @@ export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
     who: 'custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
     async run(run) {
-      for (let tries = 1; ; tries += 1) {
+      for (let attempts = 1; ; attempts += 1) {
         try {
           await verify(run, plan);
           return;
         } catch (error) {
-          const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
-          if (sent || !isQuorateError(error, 'leader-changed') || tries === MAX_ATTEMPTS) throw error;
+          const isFinalRequestSent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+          if (isFinalRequestSent || !isQuorateError(error, 'leader-changed') || attempts === MAX_ATTEMPTS) throw error;
           // Nothing has taken effect and the issued shares are invalid, so repeat all earlier steps.
           run.people.say(`${error.message}. The rotation starts again from the old shares.`);
           await requestNewShares(run, plan);
@@ -88,25 +88,27 @@ export async function assertReadyToCompleteRotation(
   hint: string,
 ): Promise<void> {
   await leadership.check(run);
-  const surveys = await fetchClusterStatus(run);
-  const sealed = surveys
+  const statuses = await fetchClusterStatus(run);
+  const sealedFindings = statuses
     .filter((one) => !isPeerUnsealed(one))
     .map(({ peer, state }) =>
       failedCheck('unsealed', `${peer.name} is ${state}`, 'Start and unseal every peer, then resume.'),
     );
-  const voters = sealed.length > 0 ? [] : await checkRaftVoters(run, leadership.session);
-  for (const finding of [...sealed, ...voters]) {
+  const voterFindings = sealedFindings.length > 0 ? [] : await checkRaftVoters(run, leadership.session);
+  for (const finding of [...sealedFindings, ...voterFindings]) {
     await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
   }
-  const accepted = readOverriddenChecks(run.events);
-  const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
-  if (unfit.length === 0) return;
+  const overridden = readOverriddenChecks(run.events);
+  const failures = [...sealedFindings, ...voterFindings]
+    .filter(isErrorFinding)
+    .filter(({ code }) => !overridden.has(code));
+  if (failures.length === 0) return;
   await leadership.check(run);
   throw new QuorateError(
     'preflight-failed',
     'the cluster is not healthy, so the final request of the rotation was not sent',
     {
-      faults: findingsToErrorDetails(unfit),
+      faults: findingsToErrorDetails(failures),
       hint,
     },
   );

@@ -19,16 +19,16 @@ const POLL_INTERVAL_MS = 1000;
 export async function restartAndAwaitAutoUnseal(run: CeremonyContext, peer: Peer, command?: string): Promise<void> {
   await requestPeerRestart(run, peer, `Restart the server of ${peer.name}, and no other.`, { command });
   const { signal } = run;
-  const look = (): Promise<PeerStatus> => fetchPeerStatus(peer, { signal, timeout: 5000 });
-  const survey = await pollUntil(look, isPeerUnsealed, {
+  const fetchStatus = (): Promise<PeerStatus> => fetchPeerStatus(peer, { signal, timeout: 5000 });
+  const status = await pollUntil(fetchStatus, isPeerUnsealed, {
     timeoutMs: AUTO_UNSEAL_TIMEOUT_MS,
     intervalMs: POLL_INTERVAL_MS,
     signal,
   });
-  if (isPeerUnsealed(survey)) return;
+  if (isPeerUnsealed(status)) return;
   throw new QuorateError(
     'not-ready',
-    `${peer.name} did not auto-unseal after the restart: ${describePeerState(survey)}`,
+    `${peer.name} did not auto-unseal after the restart: ${describePeerState(status)}`,
     {
       hint: `Do not restart or seal another peer. Check the log of ${peer.name} and that its HSM or key service responds, then resume.`,
     },

@@ -10,8 +10,8 @@ import type { Custodian } from '../engine/ceremony-script-schema.ts';
 /** The recorded proof that a custodian decrypted their share. */
 export type RecordedShareDecryption = RecordLineByEventName<'share.proved'>;
 
-function wrongOwnerError(name: string, other: string): QuorateError {
-  return new QuorateError('share-owner', `${name} submitted the fingerprint of ${other}'s share`, {
+function wrongOwnerError(name: string, otherHolder: string): QuorateError {
+  return new QuorateError('share-owner', `${name} submitted the fingerprint of ${otherHolder}'s share`, {
     hint: `Resume the ceremony, and have ${name} decrypt their own share file.`,
   });
 }
@@ -33,9 +33,9 @@ async function proveShare(
     taken,
     canGoRemote,
   });
-  const other = taken.get(proof.x);
-  if (other !== undefined) {
-    throw wrongOwnerError(name, other);
+  const otherHolder = taken.get(proof.x);
+  if (otherHolder !== undefined) {
+    throw wrongOwnerError(name, otherHolder);
   }
   await run.record({
     event: 'share.proved',
@@ -58,23 +58,23 @@ export async function collectShareDecryptionProofs(
   proofs: () => ReadonlyMap<string, RecordedShareDecryption>,
 ): Promise<void> {
   const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
-  const left = issued.filter(({ name }) => !proofs().has(name));
+  const pending = issued.filter(({ name }) => !proofs().has(name));
   if (run.remote === undefined) {
     const canGoRemote = issued.every(({ ssh }) => ssh !== undefined);
-    for (const one of left) await proveShare(run, { ...one, taken: taken() }, canGoRemote);
+    for (const one of pending) await proveShare(run, { ...one, taken: taken() }, canGoRemote);
     return;
   }
   const messages = await Promise.all(
-    left.map(async (one) => ({ ...one, ciphertext: await readFileWithLimit(join(run.folder, one.file)) })),
+    pending.map(async (one) => ({ ...one, ciphertext: await readFileWithLimit(join(run.folder, one.file)) })),
   );
   await collectRemoteDecryptionProofs(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
-    const other = taken().get(x);
-    if (other !== undefined) throw wrongOwnerError(custodian, other);
-    const generation = left[0]?.generation ?? 0;
+    const otherHolder = taken().get(x);
+    if (otherHolder !== undefined) throw wrongOwnerError(custodian, otherHolder);
+    const generation = pending[0]?.generation ?? 0;
     const how = 'the custodian decrypted the share on their own machine and sent a signed receipt';
     await run.record({ event: 'share.proved', who: custodian, x, salt: proof.salt, fingerprint, generation, how });
   });
-  const missing = left.filter(({ name }) => !proofs().has(name)).map(({ name }) => name);
+  const missing = pending.filter(({ name }) => !proofs().has(name)).map(({ name }) => name);
   if (missing.length > 0) {
     throw new QuorateError(
       'ceremony-interrupted',

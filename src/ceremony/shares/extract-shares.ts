@@ -19,8 +19,8 @@ export function extractSharesFromText(
   layers = MAX_BASE64_LAYERS,
 ): readonly Uint8Array[] {
   if (text.length > MAX_INPUT_BYTES) return [];
-  const whole = decodeShares(text, size, layers);
-  if (whole.length > 0 || !isLabelled(text)) return whole;
+  const fromWholeText = decodeShares(text, size, layers);
+  if (fromWholeText.length > 0 || !isLabelled(text)) return fromWholeText;
   const found: Uint8Array[] = [];
   const add = (shares: readonly Uint8Array[]): void => {
     for (const share of shares) {
@@ -29,12 +29,12 @@ export function extractSharesFromText(
     }
   };
   let start = 0;
-  for (let at = 0; at <= text.length; at += 1) {
-    const width = at === text.length ? 1 : separatorLengthAt(text, at);
+  for (let offset = 0; offset <= text.length; offset += 1) {
+    const width = offset === text.length ? 1 : separatorLengthAt(text, offset);
     if (width === 0) continue;
-    add(decodeShares(text.subarray(start, at), size, layers));
-    start = at + width;
-    at += width - 1;
+    add(decodeShares(text.subarray(start, offset), size, layers));
+    start = offset + width;
+    offset += width - 1;
   }
   // Try a share that an email client wrapped across lines.
   if (found.length === 0) add(decodeShares(text.subarray(text.lastIndexOf(COLON) + 1), size, layers));
@@ -45,18 +45,18 @@ export function extractSharesFromText(
 export function stripWhitespaceBytes(text: Uint8Array): Uint8Array {
   const characters = new Uint8Array(text.length);
   let count = 0;
-  for (let at = 0; at < text.length; at += 1) {
-    const width = whitespaceLengthAt(text, at);
+  for (let offset = 0; offset < text.length; offset += 1) {
+    const width = whitespaceLengthAt(text, offset);
     if (width === 0) {
-      characters[count] = text[at] ?? 0;
+      characters[count] = text[offset] ?? 0;
       count += 1;
     } else {
-      at += width - 1;
+      offset += width - 1;
     }
   }
-  const dense = characters.slice(0, count);
+  const stripped = characters.slice(0, count);
   characters.fill(0);
-  return dense;
+  return stripped;
 }
 
 /** Decodes all of `text` as one share, or as base64 of another text that contains shares. */
@@ -89,22 +89,22 @@ function isLabelled(text: Uint8Array): boolean {
   );
 }
 
-/** Returns the length in bytes of the separator at `at`, or 0 if there is none. */
-function separatorLengthAt(text: Uint8Array, at: number): number {
-  const [first = 0, second, third = 0] = text.subarray(at, at + 3);
+/** Returns the length in bytes of the separator at `offset`, or 0 if there is none. */
+function separatorLengthAt(text: Uint8Array, offset: number): number {
+  const [first = 0, second, third = 0] = text.subarray(offset, offset + 3);
   if (SEPARATORS.has(first)) return 1;
   // `=` separates NAME=VALUE, but is padding at the end of base64.
   if (first === 0x3d)
-    return second === undefined || second === 0x3d || whitespaceLengthAt(text, at + 1) > 0 || SEPARATORS.has(second)
+    return second === undefined || second === 0x3d || whitespaceLengthAt(text, offset + 1) > 0 || SEPARATORS.has(second)
       ? 0
       : 1;
   // Typographic quotes, U+2018 to U+201F.
   return first === 0xe2 && second === 0x80 && third >= 0x98 && third <= 0x9f ? 3 : 0;
 }
 
-/** Returns the length in bytes of the UTF-8 whitespace or invisible character at `at`, or 0 for any other character. */
-function whitespaceLengthAt(text: Uint8Array, at: number): number {
-  const [first = 0, second = 0, third = 0] = text.subarray(at, at + 3);
+/** Returns the length in bytes of the UTF-8 whitespace or invisible character at `offset`, or 0 for any other character. */
+function whitespaceLengthAt(text: Uint8Array, offset: number): number {
+  const [first = 0, second = 0, third = 0] = text.subarray(offset, offset + 3);
   if (first === 0x20 || (first >= 0x09 && first <= 0x0d)) return 1;
   // A no-break space, a soft hyphen.
   if (first === 0xc2 && (second === 0xa0 || second === 0xad)) return 2;
@@ -126,7 +126,7 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
   if (length % 4 === 1 || (padding > 0 && text.length % 4 !== 0)) return undefined;
   const bytes = new Uint8Array(Math.floor((length * 3) / 4));
   let bits = 0;
-  let held = 0;
+  let accumulator = 0;
   let count = 0;
   for (let index = 0; index < length; index += 1) {
     const value = decodeBase64Digit(text[index]);
@@ -134,15 +134,15 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
       bytes.fill(0);
       return undefined;
     }
-    held = ((held << 6) | value) & 0xffff;
+    accumulator = ((accumulator << 6) | value) & 0xffff;
     bits += 6;
     if (bits < 8) continue;
     bits -= 8;
-    bytes[count] = (held >> bits) & 255;
+    bytes[count] = (accumulator >> bits) & 255;
     count += 1;
   }
   // The unused bits must be zero, or two different texts would decode to the same share.
-  if ((held & ((1 << bits) - 1)) === 0) return bytes;
+  if ((accumulator & ((1 << bits) - 1)) === 0) return bytes;
   bytes.fill(0);
   return undefined;
 }

@@ -38,8 +38,9 @@ function describeInvalidInput(raw: Uint8Array, text: Uint8Array, single: boolean
 
 /** Recognises other material that custodians have at hand in a ceremony and may submit by mistake. */
 function describeNonShareInput(raw: Uint8Array, text: Uint8Array): readonly [string, string] | undefined {
-  const decrypt = 'Decrypt it first with `quorate custodian decrypt`, or submit it as an encrypted file.';
-  if (startsWith(text, '-----BEGINPGPMESSAGE')) return ['that is an encrypted OpenPGP message, not a share', decrypt];
+  const decryptHint = 'Decrypt it first with `quorate custodian decrypt`, or submit it as an encrypted file.';
+  if (startsWith(text, '-----BEGINPGPMESSAGE'))
+    return ['that is an encrypted OpenPGP message, not a share', decryptHint];
   if (startsWith(text, '-----BEGIN')) return ['that is a key or certificate, not a share', SHARE_FORMAT_HINT];
   if (startsWith(text, 'ssh-') || startsWith(text, 'ecdsa-sha2-') || startsWith(text, 'sk-'))
     return ['that is an SSH key, not a share', SHARE_FORMAT_HINT];
@@ -54,9 +55,9 @@ function describeNonShareInput(raw: Uint8Array, text: Uint8Array): readonly [str
   if (raw[0] === 0xff || raw[0] === 0xfe || raw.includes(0))
     return ['that is not plain text (UTF-16 or binary)', `${SHARE_FORMAT_HINT} Save the file as UTF-8 text.`];
   if ((text[0] ?? 0) >= 0x80)
-    return ['that is binary data, such as an OpenPGP message or a raw share', `${SHARE_FORMAT_HINT} ${decrypt}`];
+    return ['that is binary data, such as an OpenPGP message or a raw share', `${SHARE_FORMAT_HINT} ${decryptHint}`];
   if (text.length > 88 && startsWithAny(text, ['wc', 'wV', 'hQ', 'hF', 'hE']) && text.every(isBase64))
-    return ['that is an encrypted OpenPGP message in base64, as the server issues it, not a share', decrypt];
+    return ['that is an encrypted OpenPGP message in base64, as the server issues it, not a share', decryptHint];
   if (text.includes(0x3a)) return ['the text after the colon is not a share', SHARE_FORMAT_HINT];
   if (countWords(raw) >= 12) return ['that is a sequence of words, not a share', SHARE_FORMAT_HINT];
   return undefined;
@@ -64,11 +65,11 @@ function describeNonShareInput(raw: Uint8Array, text: Uint8Array): readonly [str
 
 /** Describes an input that resembles a share, but has an invalid character or the wrong length. */
 function describeMistypedShare(text: Uint8Array, length: number, single: boolean): readonly [string, string] {
-  const odd = [...text.entries()].filter(([, character]) => !isHex(character)).map(([index]) => index);
+  const nonHexPositions = [...text.entries()].filter(([, character]) => !isHex(character)).map(([index]) => index);
   // Mostly hexadecimal digits, so the input was meant as hexadecimal: in base64 only a third of the characters would
   // be.
-  if (odd.length <= 4 && length > 44) {
-    const [first] = odd;
+  if (nonHexPositions.length <= 4 && length > 44) {
+    const [first] = nonHexPositions;
     if ((length === 66 || length === 64) && first !== undefined) {
       return [`character ${first + 1} of ${length} is not hexadecimal`, LOOK_ALIKE_HINT];
     }
@@ -78,8 +79,10 @@ function describeMistypedShare(text: Uint8Array, length: number, single: boolean
     ];
   }
   if (length === 44) {
-    const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
-    if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, LOOK_ALIKE_HINT];
+    const invalidIndex = text.findIndex(
+      (character, index) => !isBase64(character) || (character === 0x3d && index < 43),
+    );
+    if (invalidIndex >= 0) return [`character ${invalidIndex + 1} of 44 is not base64`, LOOK_ALIKE_HINT];
     if (text[43] === 0x3d)
       return single
         ? ['character 43 of 44 is not valid base64 in that position', LOOK_ALIKE_HINT]

@@ -20,17 +20,17 @@ export type PgpKeysByOwner = ReadonlyMap<string, PgpPublicKeyInfo>;
  * at once.
  */
 export async function loadPgpKeys(
-  named: readonly PgpKeyReference[],
+  references: readonly PgpKeyReference[],
   folder: string,
   tools: CeremonyDependencies,
   minimumValidityDays: number,
 ): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
   const keys = new Map<string, PgpPublicKeyInfo>();
   const findings: PreflightFinding[] = [];
-  const fail = (holder: string, finding: string, mend: string): void => {
-    findings.push(failedCheck('pgp-key', `${holder}: ${finding}`, mend));
+  const fail = (holder: string, finding: string, fix: string): void => {
+    findings.push(failedCheck('pgp-key', `${holder}: ${finding}`, fix));
   };
-  for (const { holder, pgp } of named) {
+  for (const { holder, pgp } of references) {
     try {
       const bytes = await readFileWithLimit(resolve(folder, pgp.file));
       const key = await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays });
@@ -46,11 +46,11 @@ export async function loadPgpKeys(
       fail(holder, error.message, error.hint ?? 'Ask the owner of the public key to export it again.');
     }
   }
-  if (named.length > 0 && keys.size === named.length) {
+  if (references.length > 0 && keys.size === references.length) {
     findings.push(
       passedCheck(
         'pgp-key',
-        `${named.length} OpenPGP keys can encrypt and match the fingerprints in the ceremony script`,
+        `${references.length} OpenPGP keys can encrypt and match the fingerprints in the ceremony script`,
       ),
     );
   }

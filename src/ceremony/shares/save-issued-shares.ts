@@ -12,10 +12,12 @@ import { sha256 } from '../record/line-format.ts';
  * @param hint the hint for the error.
  * @throws QuorateError `server-response` if the value is not an OpenPGP message.
  */
-export function decodeEncryptedShare(base64: string, who: string, hint: string): Uint8Array {
+export function decodeEncryptedShare(base64: string, holder: string, hint: string): Uint8Array {
   const message = new Uint8Array(Buffer.from(base64, 'base64'));
   if (message.length > 64 && [0x84, 0x85, 0x86, 0xc1].includes(message[0] ?? 0)) return message;
-  throw new QuorateError('server-response', `the server returned an unencrypted share or token for ${who}`, { hint });
+  throw new QuorateError('server-response', `the server returned an unencrypted share or token for ${holder}`, {
+    hint,
+  });
 }
 
 interface IssuedFile {
@@ -34,11 +36,12 @@ export async function writeIssuedShareFiles(run: CeremonyContext, issued: readon
   for (const { file, content } of issued) {
     const path = join(run.folder, file);
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    const there = await ignoreMissingFile(readFileWithLimit(path));
-    if (there === undefined || !Buffer.from(there).equals(content)) await replaceFile(path, content);
+    const existing = await ignoreMissingFile(readFileWithLimit(path));
+    if (existing === undefined || !Buffer.from(existing).equals(content)) await replaceFile(path, content);
   }
-  const known = new Set(filterRecordLines(run.events, 'share.issued').map(({ file }) => file));
+  const recordedFiles = new Set(filterRecordLines(run.events, 'share.issued').map(({ file }) => file));
   for (const { who, pgp, file, content } of issued) {
-    if (!known.has(file)) await run.record({ event: 'share.issued', who, pgp, file, ciphertext: sha256(content) });
+    if (!recordedFiles.has(file))
+      await run.record({ event: 'share.issued', who, pgp, file, ciphertext: sha256(content) });
   }
 }

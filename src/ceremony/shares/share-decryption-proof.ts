@@ -29,11 +29,11 @@ const MAX_PROOF_CHARS = 2000;
 export function createShareDecryptionProof(
   share: Share,
   ciphertext: Uint8Array,
-  who: { readonly holder?: string | undefined; readonly ceremony?: string | undefined } = {},
+  subject: { readonly holder?: string | undefined; readonly ceremony?: string | undefined } = {},
 ): Proof {
   const checked = v.safeParse(proofSchema, {
     proof: 'share',
-    ...omitUndefined({ ceremony: who.ceremony, holder: who.holder }),
+    ...omitUndefined({ ceremony: subject.ceremony, holder: subject.holder }),
     x: share.x,
     ...fingerprintShare(share),
     ciphertext: sha256(ciphertext),
@@ -43,8 +43,8 @@ export function createShareDecryptionProof(
 }
 
 /** Returns the single line that a custodian sends to the administrator. */
-export function serialiseShareDecryptionProof(one: Proof): string {
-  return JSON.stringify(one);
+export function serialiseShareDecryptionProof(proof: Proof): string {
+  return JSON.stringify(proof);
 }
 
 /**

@@ -46,9 +46,9 @@ export async function promptForShare(
 ): Promise<SubmittedShare | null> {
   const { single, taken, ...request } = question;
   for (;;) {
-    let answer: ShareInput | null;
+    let input: ShareInput | null;
     try {
-      answer = await run.people.nextShare({ cluster: run.cluster.name, ...request });
+      input = await run.people.nextShare({ cluster: run.cluster.name, ...request });
     } catch (error) {
       // A missing file, or one that gpg cannot decrypt, is a user error like a mistyped share.
       if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
@@ -56,20 +56,20 @@ export async function promptForShare(
       await run.people.refused(error);
       continue;
     }
-    if (answer === null) return null;
+    if (input === null) return null;
     let share: Share | undefined;
     try {
-      share = parseShare(answer.text, { single });
-      const admission = await validateOrConfirmShare(run, share, answer, taken, options);
+      share = parseShare(input.text, { single });
+      const admission = await validateOrConfirmShare(run, share, input, taken, options);
       assertShareNotRejected(admission, options.dead);
       return { share, admission };
     } catch (error) {
       share?.bytes.wipe();
       if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
-      await run.record({ event: 'share.refused', who: answer.who, reason: error.code });
+      await run.record({ event: 'share.refused', who: input.who, reason: error.code });
       await run.people.refused(error);
     } finally {
-      answer.text.wipe();
+      input.text.wipe();
     }
   }
 }
@@ -77,31 +77,34 @@ export async function promptForShare(
 async function validateOrConfirmShare(
   run: CeremonyContext,
   share: Share,
-  answer: ShareInput,
+  input: ShareInput,
   taken: ReadonlySet<string>,
   { dead, roster, unlistedShare }: SharePromptOptions,
 ): Promise<ShareRosterMatch> {
-  const known = {
+  const rosterContext = {
     roster,
     others: run.otherRosters,
-    expectedHolder: answer.who,
+    expectedHolder: input.who,
     given: taken,
   };
   try {
-    return validateShareAgainstRoster(share, known);
+    return validateShareAgainstRoster(share, rosterContext);
   } catch (error) {
     const overrulable = isQuorateError(error, 'share-unknown') || isQuorateError(error, 'share-generation');
     const allowed = unlistedShare === 'doubted' ? dead !== undefined && dead.size > 0 : unlistedShare;
     if (!overrulable || !allowed) throw error;
-    await confirmUnlistedShare(run, share, answer, error);
-    return validateShareAgainstRoster(share, { ...known, overruled: new Set(['share-unknown', 'share-generation']) });
+    await confirmUnlistedShare(run, share, input, error);
+    return validateShareAgainstRoster(share, {
+      ...rosterContext,
+      overruled: new Set(['share-unknown', 'share-generation']),
+    });
   }
 }
 
 async function confirmUnlistedShare(
   run: CeremonyContext,
   share: Share,
-  answer: ShareInput,
+  input: ShareInput,
   refusal: QuorateError,
 ): Promise<void> {
   run.people.say(refusal.message);
@@ -112,6 +115,6 @@ async function confirmUnlistedShare(
     expected: 'a share that the roster lists as current',
     happened: `${refusal.code}: a share with x-coordinate ${share.x}`,
     decision: 'submitted to the peers despite the roster, after a typed confirmation',
-    by: answer.who ?? 'administrator',
+    by: input.who ?? 'administrator',
   });
 }

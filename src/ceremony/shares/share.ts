@@ -74,13 +74,17 @@ export function selectShareByNumber(text: Secret, number: number): Secret {
   throw new QuorateError('share-invalid', `share ${number} was requested, but the input contains only ${share}`);
 }
 
-function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint8Array[], utf8: Uint8Array) => T): T {
+function withShares<T>(
+  raw: Uint8Array,
+  size: number,
+  callback: (found: readonly Uint8Array[], utf8: Uint8Array) => T,
+): T {
   const utf8 = tryConvertToUtf8(raw);
   let found: readonly Uint8Array[] = [];
   try {
     const paper = parseSharePaperCopy(utf8);
     found = paper === undefined ? extractSharesFromText(utf8, size) : [paper];
-    return use(
+    return callback(
       found.filter(({ length }) => length === size),
       utf8,
     );

@@ -25,8 +25,8 @@ export interface SnapshotArchiveMetadata {
 }
 
 /** Returns the error for a file that no server would restore. */
-export function createInvalidSnapshotError(name: string, why: string): QuorateError {
-  return new QuorateError('snapshot-invalid', `${name} ${why}`, {
+export function createInvalidSnapshotError(name: string, reason: string): QuorateError {
+  return new QuorateError('snapshot-invalid', `${name} ${reason}`, {
     hint: 'Use another copy of the snapshot. It must be the file as the server sent it: not unpacked, and not encrypted again.',
   });
 }
@@ -42,7 +42,7 @@ export async function* readSnapshotArchive(
 ): AsyncGenerator<StorageEntry, SnapshotArchiveMetadata> {
   const hashes: Readonly<Record<string, Hash>> = { [META]: createHash('sha256'), [STATE]: createHash('sha256') };
   const texts = { [META]: '', [CHECKSUMS]: '' };
-  const splitter = new StorageEntryParser();
+  const parser = new StorageEntryParser();
   let modifiedAt = 0;
   let readError: unknown;
   const source = async function* (): AsyncGenerator<Uint8Array> {
@@ -56,7 +56,7 @@ export async function* readSnapshotArchive(
   try {
     for await (const { file, bytes, modified } of readRaftSnapshotFiles(source())) {
       if (file === META || file === STATE) hashes[file]?.update(bytes);
-      if (file === STATE) yield* splitter.push(bytes);
+      if (file === STATE) yield* parser.push(bytes);
       if (file !== META && file !== CHECKSUMS) continue;
       texts[file] += Buffer.from(bytes).toString('latin1');
       if (texts[file].length > MAX_SMALL_FILE_BYTES) throw new MalformedProtobufError();
@@ -73,7 +73,7 @@ export async function* readSnapshotArchive(
     throw createInvalidSnapshotError(name, `is corrupt: its ${file} does not match its checksum`);
   }
   const meta = v.safeParse(v.pipe(v.string(), v.parseJson(), metaSchema), texts[META]);
-  if (!meta.success || !splitter.isComplete)
+  if (!meta.success || !parser.isComplete)
     throw createInvalidSnapshotError(name, 'is not in the format of a Raft snapshot');
   return {
     taken: new Date(modifiedAt).toISOString(),

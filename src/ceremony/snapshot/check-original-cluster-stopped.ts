@@ -21,19 +21,19 @@ interface Endpoint {
 /**
  * Checks that the servers that wrote the snapshot are stopped, by probing their Raft ports, which only an unsealed
  * server opens, and the API addresses in the manifest. Only a refused connection counts as stopped.
- * @param surveys the statuses of the target peers, which may reuse the old addresses.
+ * @param statuses the statuses of the target peers, which may reuse the old addresses.
  */
 export async function checkOldClusterStopped(
   { raftAddresses, manifest }: SnapshotFile,
   { peers }: CeremonyCluster,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): Promise<PreflightFinding> {
   const current = new Set(peers.map(({ address }) => address));
   const urls = [
     ...raftAddresses.map((address) => `tcp://${address}`),
     ...(manifest?.addresses ?? []).filter((address) => !current.has(address)),
   ];
-  const replaced = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
+  const replaced = statuses.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
   // A pod's name proves nothing: the old pods may run under the same names in another Kubernetes cluster.
   const isReplaced = ({ host }: Endpoint): boolean =>
     replaced.some(({ peer }) => peer.settings.pod === undefined && parseEndpoint(peer.address)?.host === host);
@@ -50,23 +50,26 @@ export async function checkOldClusterStopped(
         };
       }),
   );
-  const list = (wanted: string): string =>
-    results.flatMap(({ name, state }) => (state === wanted ? [name] : [])).join(', ');
-  if (list('answers') !== '') {
+  const namesInState = (expectedState: string): string =>
+    results.flatMap(({ name, state }) => (state === expectedState ? [name] : [])).join(', ');
+  if (namesInState('answers') !== '') {
     return failedCheck(
       OLD_CLUSTER_CHECK_CODE,
-      `the snapshot's original cluster is still running at ${list('answers')}`,
+      `the snapshot's original cluster is still running at ${namesInState('answers')}`,
       "Stop the original cluster's servers first: a restored copy would revoke the original's leases and change its database passwords. To test a snapshot, use quorate snapshot verify --open.",
     );
   }
-  if (list('unknown') !== '' || results.length === 0) {
+  if (namesInState('unknown') !== '' || results.length === 0) {
     return failedCheck(
       OLD_CLUSTER_UNKNOWN,
-      `cannot determine whether the snapshot's original cluster is still running: ${list('unknown') || 'no address is known'}`,
+      `cannot determine whether the snapshot's original cluster is still running: ${namesInState('unknown') || 'no address is known'}`,
       `Make sure that those servers are off and stay off. Then add --accept ${OLD_CLUSTER_UNKNOWN} --reason TEXT.`,
     );
   }
-  return passedCheck(OLD_CLUSTER_CHECK_CODE, `the old cluster is not running (stopped or sealed: ${list('off')})`);
+  return passedCheck(
+    OLD_CLUSTER_CHECK_CODE,
+    `the old cluster is not running (stopped or sealed: ${namesInState('off')})`,
+  );
 }
 
 function parseEndpoint(address: string): Endpoint | undefined {

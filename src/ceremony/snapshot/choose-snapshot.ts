@@ -67,18 +67,18 @@ export async function chooseSnapshot(
     );
   }
   const isInDoubt = manifest?.['roster-in-doubt'] === true;
-  const clues = {
+  const hints = {
     named,
     generation: script.generation,
     hasCurrentKeys: live?.keyId === keyId ? true : undefined,
     fromManifest: isInDoubt ? undefined : manifest?.roster,
   };
   const roster = findSnapshotRoster(snapshot, {
-    ...clues,
+    ...hints,
     doubted: isInDoubt ? manifest.roster : undefined,
     current: run.roster,
   });
-  const isAssumed = Object.values(clues).every((clue) => clue === undefined);
+  const isAssumed = Object.values(hints).every((hint) => hint === undefined);
   // A cluster on new machines may have a different name in quorate.yaml.
   return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name }, isAssumed };
 }
@@ -95,12 +95,12 @@ export function describeChosenSnapshot({ snapshot, roster, isAssumed }: ChosenSn
 export async function recordChosenSnapshot(
   run: CeremonyContext,
   choice: ChosenSnapshot,
-  more: Readonly<Record<string, boolean>> = {},
+  extraFacts: Readonly<Record<string, boolean>> = {},
 ): Promise<void> {
   const { digest, size, taken, raftIndex } = choice.snapshot;
   const finding = describeChosenSnapshot(choice);
   const generation = choice.roster?.generation ?? null;
-  const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...more };
+  const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...extraFacts };
   await run.record({ event: 'check', code: SNAPSHOT_CHECK, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }
@@ -124,7 +124,7 @@ export async function reloadChosenSnapshot(run: CeremonyContext, script: Snapsho
     });
   }
   snapshotCache.set(script, snapshot);
-  const fixed = { ...script, generation: typeof generation === 'number' ? generation : undefined };
-  snapshotCache.set(fixed, snapshot);
-  return chooseSnapshot(run, fixed);
+  const pinnedScript = { ...script, generation: typeof generation === 'number' ? generation : undefined };
+  snapshotCache.set(pinnedScript, snapshot);
+  return chooseSnapshot(run, pinnedScript);
 }

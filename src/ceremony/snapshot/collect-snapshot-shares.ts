@@ -20,7 +20,7 @@ export function getSnapshotShareSet(run: Pick<CeremonyContext, 'roster'>, roster
 /** Like `InMemoryShares.collect`, but explains that a share missing from the roster may be from another generation. */
 export function collectSnapshotShares(
   run: CeremonyContext,
-  held: InMemoryShares,
+  shares: InMemoryShares,
   set: ShareSet,
   threshold: number,
 ): Promise<void> {
@@ -29,7 +29,7 @@ export function collectSnapshotShares(
     const message = `this share is not from share generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
     return run.people.refused(new QuorateError(error.code, message, { hint: WRONG_SNAPSHOT_SHARES_HINT }));
   };
-  return held.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);
+  return shares.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);
 }
 
 /** Records that a server decrypted the snapshot with shares of this set. */
@@ -37,9 +37,9 @@ export async function recordSnapshotDecrypted(
   run: CeremonyContext,
   { roster }: ShareSet,
   finding: string,
-  more: Readonly<Record<string, string>> = {},
+  extraFacts: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  const facts = { generation: roster?.generation ?? null, ...more };
+  const facts = { generation: roster?.generation ?? null, ...extraFacts };
   await run.record({ event: 'check', code: SNAPSHOT_DECRYPTED_CHECK, ok: true, finding: finding.slice(0, 390), facts });
 }
 

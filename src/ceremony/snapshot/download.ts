@@ -71,15 +71,15 @@ export async function fetchCurrentSnapshotMetadata(
 async function diagnoseIncompleteSnapshot(session: PeerSession, error: unknown): Promise<never> {
   if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;
   const { name } = session.peer;
-  const trial = await testAutoUnsealEncryption(session);
-  if (trial.result !== 'fails') {
+  const sealTest = await testAutoUnsealEncryption(session);
+  if (sealTest.result !== 'fails') {
     throw new QuorateError('server-response', `${name} sent an incomplete snapshot`, {
       hint: `Check the log of ${name}, then try again.`,
     });
   }
   throw new QuorateError(
     'preflight-failed',
-    `${name} sent an incomplete snapshot, because its seal cannot encrypt: ${trial.why}`,
+    `${name} sent an incomplete snapshot, because its seal cannot encrypt: ${sealTest.why}`,
     { hint: SEAL_UNAVAILABLE_HINT },
   );
 }

@@ -13,7 +13,7 @@ export const rosterMatchesSnapshot = (roster: Roster, keys: Keys): boolean =>
   hasSameThresholdAndShareCount({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
 
 /** Evidence about a snapshot's shares, from the most to the least reliable. */
-export interface SnapshotRosterSearchCriteria {
+export interface SnapshotRosterHints {
   /** The roster or generation that the user specified. */
   readonly named?: Roster | undefined;
   readonly generation?: number | undefined;
@@ -32,9 +32,9 @@ export interface SnapshotRosterSearchCriteria {
  */
 export function findSnapshotRoster(
   snapshot: Keys & Pick<SnapshotMetadata, 'taken'>,
-  clues: SnapshotRosterSearchCriteria,
+  hints: SnapshotRosterHints,
 ): Roster | undefined {
-  const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
+  const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = hints;
   if (named !== undefined) {
     if (rosterMatchesSnapshot(named, snapshot)) return named;
     throw createRosterMismatchError(snapshot, 'the specified roster does not match');
@@ -42,11 +42,11 @@ export function findSnapshotRoster(
   const saved = generation === undefined || generation === fromManifest?.generation ? fromManifest : undefined;
   if (current === undefined) return saved;
   const candidates = listGenerations(current, snapshot);
-  const currentFit = candidates.find((one) => one.generation === current.generation);
-  if (generation === undefined && hasCurrentKeys === true && currentFit !== undefined) return currentFit;
+  const currentMatch = candidates.find((one) => one.generation === current.generation);
+  if (generation === undefined && hasCurrentKeys === true && currentMatch !== undefined) return currentMatch;
   // For the same shares, prefer the current roster, which has more recent proofs.
   if (saved !== undefined)
-    return currentFit !== undefined && rostersHaveCommonShare(saved, current) ? currentFit : saved;
+    return currentMatch !== undefined && rostersHaveCommonShare(saved, current) ? currentMatch : saved;
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
@@ -71,21 +71,25 @@ export function findSnapshotRoster(
       snapshot,
       'no share generation in the roster matches that share type, threshold and count',
     );
-  if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
-  const numbers = plausible.map((one) => one.generation).join(', ');
-  throw new QuorateError('roster-invalid', `the snapshot matches several share generations in the roster: ${numbers}`, {
-    hint: `Pass the share generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
-  });
+  if (plausible.length === 1 || (newest === currentMatch && wasProvedBefore(current, snapshot.taken))) return newest;
+  const generations = plausible.map((one) => one.generation).join(', ');
+  throw new QuorateError(
+    'roster-invalid',
+    `the snapshot matches several share generations in the roster: ${generations}`,
+    {
+      hint: `Pass the share generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
+    },
+  );
 }
 
 /** Lists the generations that match the snapshot's share count, newest first. */
 function listGenerations(current: Roster, keys: Keys): readonly Roster[] {
   // A seal migration changes the kind of the shares, but not their generation.
-  const same = { ...current, seal: kindOfShares(keys) };
+  const currentGeneration = { ...current, seal: kindOfShares(keys) };
   const earlier = [...new Set((current.previous ?? []).map(({ generation }) => generation))].toSorted((a, b) => b - a);
-  const rebuilt = earlier.flatMap((generation) => rebuildGeneration(same, generation, keys) ?? []);
+  const rebuilt = earlier.flatMap((generation) => rebuildGeneration(currentGeneration, generation, keys) ?? []);
   const complete = rebuilt.filter(({ unlisted }) => unlisted === 0);
-  const exact = [...(rosterMatchesSnapshot(same, keys) ? [same] : []), ...complete];
+  const exact = [...(rosterMatchesSnapshot(currentGeneration, keys) ? [currentGeneration] : []), ...complete];
   // Shares whose holders never enrolled are missing from the roster's history.
   return exact.length > 0 ? exact : rebuilt;
 }

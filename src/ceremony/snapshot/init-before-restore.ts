@@ -10,7 +10,7 @@ import type { ThresholdAndShareCount } from './inspect.ts';
  * Returns the number of temporary shares, which is also their threshold. It differs from the snapshot's, because the
  * share count is the only way to tell the two seals apart on a sealed peer.
  */
-export const chooseTemporaryInitShareCount = (snapshot: ThresholdAndShareCount | undefined): number =>
+export const chooseTemporaryShareCount = (snapshot: ThresholdAndShareCount | undefined): number =>
   snapshot?.shares === 1 ? 2 : 1;
 
 /** A root session, the unseal shares (none with auto-unseal) and the cluster id. */
@@ -34,22 +34,26 @@ export class TemporaryCluster {
     { size, opensItself }: { readonly size: number; readonly opensItself: boolean },
   ): Promise<TemporaryInitKeys> {
     const request = { shares: size, threshold: size, recovery: opensItself };
-    const reply = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
+    const response = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
     try {
-      if (reply.shares.length !== size || reply.rootToken.length === 0) {
+      if (response.shares.length !== size || response.rootToken.length === 0) {
         throw new QuorateError('server-response', `${peer.name} sent an unexpected response to the init request`, {
           hint: 'Nothing is lost. Resume the ceremony, and start the peer with an empty data folder again.',
         });
       }
-      const shares = opensItself ? [] : reply.shares;
+      const shares = opensItself ? [] : response.shares;
       for (const share of shares) await peer.unseal(share);
       await requireActivePeer({ cluster: { name: peer.name, peers: [peer] }, signal });
       const { clusterId = '' } = await peer.sealStatus({ signal });
       this.close();
-      this.held = { session: peer.session(reply.rootToken), shares: shares.map((share) => share.clone()), clusterId };
+      this.held = {
+        session: peer.session(response.rootToken),
+        shares: shares.map((share) => share.clone()),
+        clusterId,
+      };
       return this.held;
     } finally {
-      for (const secret of [reply.raw, reply.rootToken, ...reply.shares]) secret.wipe();
+      for (const secret of [response.raw, response.rootToken, ...response.shares]) secret.wipe();
     }
   }
 

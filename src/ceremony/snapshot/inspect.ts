@@ -94,7 +94,7 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
       yield chunk;
     }
   };
-  const kept = new Map<string, Buffer>();
+  const inspected = new Map<string, Buffer>();
   const counts = { entries: 0, sealableNamespaces: 0 };
   let version: string | undefined;
   const archive = readSnapshotArchive(hashed(), name);
@@ -102,35 +102,38 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
   for (; next.done !== true; next = await archive.next()) {
     const { key, value } = next.value;
     counts.entries += 1;
-    if (INSPECTED_ENTRIES.has(key)) kept.set(key, Buffer.from(value));
+    if (INSPECTED_ENTRIES.has(key)) inspected.set(key, Buffer.from(value));
     if (/^namespaces\/[^/]+\/core\/keyring$/.test(key)) counts.sealableNamespaces += 1;
     const [, release] = /^core\/versions\/(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(key) ?? [];
     if (release !== undefined && compareVersions(release, version ?? '') > 0) version = release;
   }
-  const seal = readSealConfig(kept, SEAL_CONFIG);
+  const seal = readSealConfig(inspected, SEAL_CONFIG);
   if (seal === undefined)
     throw createInvalidSnapshotError(name, 'contains no seal configuration, so no server could unseal it');
   const isShamir = seal.type === 'shamir' || seal.type === '';
-  const numbers = isShamir ? seal : readSealConfig(kept, RECOVERY_CONFIG);
+  const shareConfig = isShamir ? seal : readSealConfig(inspected, RECOVERY_CONFIG);
   const fingerprint = (key: string): string =>
     `sha256:${createHash('sha256')
-      .update(kept.get(key) ?? '')
+      .update(inspected.get(key) ?? '')
       .digest('hex')}`;
   return {
     ...next.value,
     ...counts,
     digest: `sha256:${hash.digest('hex')}`,
     size,
-    flavour: kept.has(OPENBAO_ROOT_KEY) ? 'openbao' : 'vault',
+    flavour: inspected.has(OPENBAO_ROOT_KEY) ? 'openbao' : 'vault',
     version,
     seal: isShamir ? 'shamir' : seal.type,
-    quorum: { shares: numbers?.secret_shares ?? 0, threshold: numbers?.secret_threshold ?? 0 },
+    quorum: { shares: shareConfig?.secret_shares ?? 0, threshold: shareConfig?.secret_threshold ?? 0 },
     keyId: fingerprint(isShamir ? STORED_KEYS : RECOVERY_KEY),
-    lineage: WRITTEN_ONCE.filter((key) => kept.has(key)).map(fingerprint),
+    lineage: WRITTEN_ONCE.filter((key) => inspected.has(key)).map(fingerprint),
   };
 }
 
-function readSealConfig(kept: ReadonlyMap<string, Buffer>, key: string): v.InferOutput<typeof sealConfig> | undefined {
-  const parsed = v.safeParse(sealConfig, kept.get(key)?.toString());
+function readSealConfig(
+  inspected: ReadonlyMap<string, Buffer>,
+  key: string,
+): v.InferOutput<typeof sealConfig> | undefined {
+  const parsed = v.safeParse(sealConfig, inspected.get(key)?.toString());
   return parsed.success ? parsed.output : undefined;
 }

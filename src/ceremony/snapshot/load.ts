@@ -20,20 +20,20 @@ export async function loadSnapshot(path: string): Promise<SnapshotFile> {
       hint: `Pass the snapshot file instead: ${basename(path, MANIFEST_SUFFIX)}`,
     });
   }
-  const without = `To use the snapshot without its manifest, move ${basename(path)}${MANIFEST_SUFFIX} away.`;
+  const skipManifestHint = `To use the snapshot without its manifest, move ${basename(path)}${MANIFEST_SUFFIX} away.`;
   const manifest = await readSnapshotManifest(path).catch((error: unknown) => {
     if (!isQuorateError(error, 'document-invalid')) throw error;
     throw new QuorateError('snapshot-invalid', `the manifest of ${path} is corrupt`, {
       faults: error.faults,
-      hint: without,
+      hint: skipManifestHint,
     });
   });
-  const facts = await inspectSnapshot(readFileChunks(path), path);
-  if (manifest === undefined) return { ...facts, path, manifest };
-  if (manifest.digest !== facts.digest) {
+  const metadata = await inspectSnapshot(readFileChunks(path), path);
+  if (manifest === undefined) return { ...metadata, path, manifest };
+  if (manifest.digest !== metadata.digest) {
     throw new QuorateError('snapshot-invalid', `${path} is not the snapshot that its manifest describes`, {
-      hint: `The snapshot's SHA-256 differs from the manifest. Find out which file was replaced. ${without}`,
+      hint: `The snapshot's SHA-256 differs from the manifest. Find out which file was replaced. ${skipManifestHint}`,
     });
   }
-  return { ...facts, path, manifest, flavour: manifest.server, version: manifest.version || facts.version };
+  return { ...metadata, path, manifest, flavour: manifest.server, version: manifest.version || metadata.version };
 }

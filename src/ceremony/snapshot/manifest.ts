@@ -50,23 +50,26 @@ interface Origin {
 }
 
 /** Describes a snapshot that was just taken. A roster that contradicts the snapshot is left out. */
-export function createSnapshotManifest(facts: SnapshotMetadata, { cluster, seal, roster }: Origin): SnapshotManifest {
-  const isOfCluster = [undefined, seal.clusterId ?? roster?.['cluster-id']].includes(roster?.['cluster-id']);
+export function createSnapshotManifest(
+  metadata: SnapshotMetadata,
+  { cluster, seal, roster }: Origin,
+): SnapshotManifest {
+  const isSameCluster = [undefined, seal.clusterId ?? roster?.['cluster-id']].includes(roster?.['cluster-id']);
   return {
     'manifest': 1,
     'cluster': cluster.name,
     'cluster-id': seal.clusterId,
     'server': seal.flavour,
-    'version': seal.version || (facts.version ?? ''),
-    'taken': facts.taken,
-    'raft-index': facts.raftIndex,
-    'size': facts.size,
-    'digest': facts.digest,
-    'seal': facts.seal,
-    ...facts.quorum,
-    'key-id': facts.keyId,
+    'version': seal.version || (metadata.version ?? ''),
+    'taken': metadata.taken,
+    'raft-index': metadata.raftIndex,
+    'size': metadata.size,
+    'digest': metadata.digest,
+    'seal': metadata.seal,
+    ...metadata.quorum,
+    'key-id': metadata.keyId,
     'addresses': cluster.peers.map(({ address }) => address),
-    'roster': roster !== undefined && isOfCluster && rosterMatchesSnapshot(roster, facts) ? roster : undefined,
+    'roster': roster !== undefined && isSameCluster && rosterMatchesSnapshot(roster, metadata) ? roster : undefined,
   };
 }
 

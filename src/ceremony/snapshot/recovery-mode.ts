@@ -22,7 +22,7 @@ import {
   recordSnapshotDecrypted,
 } from './collect-snapshot-shares.ts';
 import type { TemporaryServerSealConfig, TemporaryServer } from './temporary-server.ts';
-import { TemporaryCluster, chooseTemporaryInitShareCount } from './init-before-restore.ts';
+import { TemporaryCluster, chooseTemporaryShareCount } from './init-before-restore.ts';
 import { FORCE_RESTORE_API_PATH, uploadSnapshot } from './upload.ts';
 
 /*
@@ -76,52 +76,59 @@ export async function withSnapshotOnTemporaryServer<T>(
 }
 
 async function load(run: CeremonyContext, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
-  const throwaway = new TemporaryCluster();
+  const temporaryCluster = new TemporaryCluster();
   try {
-    const size = chooseTemporaryInitShareCount(snapshot.quorum);
-    const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
-    await uploadSnapshot(run, held.session, FORCE_RESTORE_API_PATH, snapshot);
-    if (await waitForSnapshotApplied(run, server.peer, held, () => server.assertRunning())) return;
+    const size = chooseTemporaryShareCount(snapshot.quorum);
+    const initKeys = await temporaryCluster.initialise(run, server.peer, { size, opensItself: false });
+    await uploadSnapshot(run, initKeys.session, FORCE_RESTORE_API_PATH, snapshot);
+    if (await waitForSnapshotApplied(run, server.peer, initKeys, () => server.assertRunning())) return;
     throw new QuorateError('program-failed', 'the temporary server did not apply the snapshot', {
       hint: 'Make sure that TMPDIR has free space of three times the unpacked snapshot.',
     });
   } finally {
-    throwaway.close();
+    temporaryCluster.close();
   }
 }
 
-async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, held: InMemoryShares): Promise<Secret> {
+async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, shares: InMemoryShares): Promise<Secret> {
   const session = peer.session();
-  const attempt = async ([method, path]: ApiCall, body?: unknown): ReturnType<PeerSession['request']> =>
+  const send = async ([method, path]: ApiCall, body?: unknown): ReturnType<PeerSession['request']> =>
     requireSuccessStatus(peer.name, method, path, await session.request(method, path, body, { signal }));
-  const otp = generateOtp(Number(getResponseData(await attempt(apiCall('readRecoveryTokenAttempt')))['otp_length']));
+  const otp = generateOtp(Number(getResponseData(await send(apiCall('readRecoveryTokenAttempt')))['otp_length']));
   try {
-    const { nonce } = parseKeyOperationStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
-    for (const { share } of held.list) {
+    const { nonce } = parseKeyOperationStatus(await send(apiCall('startRecoveryTokenAttempt'), { otp }));
+    for (const { share } of shares.list) {
       const key = encodeShareAsHex(share);
       const [method, path] = apiCall('submitRecoveryTokenShare');
-      const reply = await session.request(method, path, { key, nonce }, { signal }).finally(() => {
+      const response = await session.request(method, path, { key, nonce }, { signal }).finally(() => {
         key.wipe();
       });
-      const sealFailure = findAutoUnsealError(peer.name, reply);
+      const sealFailure = findAutoUnsealError(peer.name, response);
       if (sealFailure !== undefined) {
         throw new QuorateError('server-error', sealFailure.message, {
           hint: 'The cluster is not affected. Check that the seal configuration names the key that was in use when the snapshot was taken, and that this machine may decrypt with it.',
         });
       }
-      const answer = parseShareResponse(peer.name, reply);
-      if (answer.kind === 'counted') continue;
-      if (answer.kind === 'complete') return decodeRootToken(answer.made.encoded ?? '', otp, 'recovery');
+      const outcome = parseShareResponse(peer.name, response);
+      if (outcome.kind === 'counted') continue;
+      if (outcome.kind === 'complete') return decodeRootToken(outcome.made.encoded ?? '', otp, 'recovery');
       // Blame the shares only for a failed decryption: the server reports later failures with similar text.
-      const said = reply.errors.join('; ');
-      if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
+      const serverErrors = response.errors.join('; ');
+      if (
+        outcome.kind === 'wrong set' &&
+        !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(serverErrors)
+      ) {
         throw new QuorateError('shares-wrong', 'the shares do not decrypt the snapshot', {
           hint: WRONG_SNAPSHOT_SHARES_HINT,
         });
       }
-      throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {
-        hint: "Use the server program and version that wrote the snapshot (set QUORATE_BAO or QUORATE_VAULT), with the snapshot's seal.",
-      });
+      throw new QuorateError(
+        'server-error',
+        `the temporary server cannot open the snapshot: ${serverErrors}`.slice(0, 390),
+        {
+          hint: "Use the server program and version that wrote the snapshot (set QUORATE_BAO or QUORATE_VAULT), with the snapshot's seal.",
+        },
+      );
     }
     throw new QuorateError(
       'server-response',

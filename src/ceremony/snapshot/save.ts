@@ -44,12 +44,12 @@ export async function saveSnapshot(source: Source, folder: string): Promise<Save
   await removeStalePartials(folder);
   const partial = join(folder, `.quorate-${randomBytes(6).toString('hex')}.partial`);
   const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && FAILOVER_ERROR_CODES.has(code);
-  const described = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
+  const baseManifest = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
   try {
-    const [previous] = await listSaved(folder, described);
-    const manifest: SnapshotManifest = isRosterInDoubt(described, previous?.manifest)
-      ? { ...described, 'roster-in-doubt': true }
-      : described;
+    const [previous] = await listSaved(folder, baseManifest);
+    const manifest: SnapshotManifest = isRosterInDoubt(baseManifest, previous?.manifest)
+      ? { ...baseManifest, 'roster-in-doubt': true }
+      : baseManifest;
     const path = chooseName(folder, manifest);
     // The manifest reserves the name. Retention ignores a manifest without its snapshot.
     await createFileAtomically(`${path}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
@@ -101,11 +101,14 @@ function isRosterInDoubt(
   return isUnchanged && (previous['roster-in-doubt'] === true || previous['key-id'] !== keyId);
 }
 
-/** Lists the snapshots that `saveSnapshot` wrote to `folder` for the same cluster as `like`, newest first. */
-async function listSaved(folder: string, like: SnapshotManifest): Promise<readonly SavedSnapshot[]> {
+/** Lists the snapshots that `saveSnapshot` wrote to `folder` for the same cluster as `reference`, newest first. */
+async function listSaved(folder: string, reference: SnapshotManifest): Promise<readonly SavedSnapshot[]> {
   const saved: SavedSnapshot[] = [];
   for (const name of await readdir(folder)) {
-    if (!name.startsWith(like.cluster) || !/^-\d{8}T\d{6}Z(?:-\d+)?\.snap$/.test(name.slice(like.cluster.length))) {
+    if (
+      !name.startsWith(reference.cluster) ||
+      !/^-\d{8}T\d{6}Z(?:-\d+)?\.snap$/.test(name.slice(reference.cluster.length))
+    ) {
       continue;
     }
     const path = join(folder, name);
@@ -114,7 +117,7 @@ async function listSaved(folder: string, like: SnapshotManifest): Promise<readon
       return undefined;
     });
     // Compare IDs too, so that a cluster reinitialised under the same name does not prune its predecessor's snapshots.
-    if (manifest?.cluster === like.cluster && manifest['cluster-id'] === like['cluster-id']) {
+    if (manifest?.cluster === reference.cluster && manifest['cluster-id'] === reference['cluster-id']) {
       saved.push({ path, manifest });
     }
   }

@@ -22,8 +22,8 @@ interface TemporaryServerContext extends Pick<ExternalPrograms, 'findServer'> {
   readonly signal: AbortSignal;
 }
 
-export function createTemporaryServers(surroundings: TemporaryServerContext): TemporaryServers {
-  return { findProgram: surroundings.findServer, start: (flavour, seal) => start(surroundings, flavour, seal) };
+export function createTemporaryServers(context: TemporaryServerContext): TemporaryServers {
+  return { findProgram: context.findServer, start: (flavour, seal) => start(context, flavour, seal) };
 }
 
 async function start(
@@ -41,13 +41,13 @@ async function start(
     throw toFileError(parent, error);
   });
   // Removes the copy of the data if this process is killed.
-  const janitor = await CleanupWatchdog.start();
+  const watchdog = await CleanupWatchdog.start();
   const removeFolder = async (): Promise<void> => {
     await rm(folder, { recursive: true, force: true });
-    await janitor.release();
+    await watchdog.release();
   };
   try {
-    await janitor.guardHome(folder);
+    await watchdog.guardHome(folder);
     const listener = 'http_read_timeout = "1h"';
     const options = { folder, binary, flavour, peers: 1, audit: false, listener, environment: WITHOUT_AUTOPILOT };
     const cluster = await startThrowawayCluster({ ...options, signal });

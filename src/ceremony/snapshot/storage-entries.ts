@@ -29,16 +29,16 @@ export class StorageEntryParser {
    * @throws MalformedProtobufError
    */
   *push(chunk: Uint8Array): Generator<StorageEntry> {
-    for (let at = 0; at < chunk.length;) {
+    for (let offset = 0; offset < chunk.length;) {
       if (this.#missing === 0) {
-        this.#readLength(chunk[at] ?? 0);
-        at += 1;
+        this.#readLength(chunk[offset] ?? 0);
+        offset += 1;
         continue;
       }
-      const part = chunk.subarray(at, at + this.#missing);
+      const part = chunk.subarray(offset, offset + this.#missing);
       this.#parts.push(part);
       this.#missing -= part.length;
-      at += part.length;
+      offset += part.length;
       if (this.#missing > 0) continue;
       const fields = decodeProtobuf(this.#parts.length === 1 ? part : Buffer.concat(this.#parts));
       [this.#parts, this.#length, this.#lengthBytes] = [[], 0, 0];

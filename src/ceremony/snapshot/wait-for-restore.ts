@@ -29,18 +29,18 @@ const AUTO_UNSEAL_TIMEOUT_MS = 60_000;
 export async function waitForSnapshotApplied(
   run: Pick<CeremonyContext, 'signal' | 'people'>,
   peer: Peer,
-  held: TemporaryInitKeys,
+  initKeys: TemporaryInitKeys,
   assertRunning?: () => Promise<void>,
 ): Promise<boolean> {
-  let since = Date.now();
-  let before: string | undefined;
-  let isSilenceReported = false;
+  let stateSince = Date.now();
+  let previousState: string | undefined;
+  let hasWarned = false;
   for (;;) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
-    const state = classifyRestoreState(seal, held.clusterId);
-    if (state !== before) since = Date.now();
-    before = state;
-    const lasted = Date.now() - since;
+    const state = classifyRestoreState(seal, initKeys.clusterId);
+    if (state !== previousState) stateSince = Date.now();
+    previousState = state;
+    const elapsedMs = Date.now() - stateSince;
     if (state === 'another cluster') return true;
     if (state === 'empty') {
       throw new QuorateError(
@@ -51,21 +51,21 @@ export async function waitForSnapshotApplied(
         },
       );
     }
-    if (state === 'throwaway' && lasted > RESTORE_START_TIMEOUT_MS) return false;
+    if (state === 'throwaway' && elapsedMs > RESTORE_START_TIMEOUT_MS) return false;
     if (state === 'silent') await assertRunning?.();
-    if (state === 'silent' && lasted > UNRESPONSIVE_WARNING_MS && !isSilenceReported) {
-      isSilenceReported = true;
+    if (state === 'silent' && elapsedMs > UNRESPONSIVE_WARNING_MS && !hasWarned) {
+      hasWarned = true;
       run.people.say(describeUnresponsivePeer(peer));
     }
     if (state === 'sealed' && seal !== undefined) {
-      if (held.shares.length === 0) {
-        if (lasted > AUTO_UNSEAL_TIMEOUT_MS) throw autoUnsealFailedError(peer);
-      } else if (seal.shares !== held.shares.length) {
+      if (initKeys.shares.length === 0) {
+        if (elapsedMs > AUTO_UNSEAL_TIMEOUT_MS) throw autoUnsealFailedError(peer);
+      } else if (seal.shares !== initKeys.shares.length) {
         // The peer has been restarted since, and has the snapshot's seal.
         return true;
       } else {
-        const opened = await tryTemporaryShares(run, peer, held);
-        if (opened !== undefined) return !opened;
+        const isUnsealed = await tryTemporaryShares(run, peer, initKeys);
+        if (isUnsealed !== undefined) return !isUnsealed;
       }
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -83,12 +83,12 @@ export function describeUnresponsivePeer({ name }: Peer): string {
 
 type State = 'silent' | 'empty' | 'sealed' | 'changing' | 'throwaway' | 'another cluster';
 
-function classifyRestoreState(seal: SealStatus | undefined, throwaway: string): State {
+function classifyRestoreState(seal: SealStatus | undefined, temporaryClusterId: string): State {
   if (seal === undefined) return 'silent';
   if (!seal.initialised) return 'empty';
   if (seal.sealed) return 'sealed';
   if (seal.clusterId === undefined) return 'changing';
-  return seal.clusterId === throwaway ? 'throwaway' : 'another cluster';
+  return seal.clusterId === temporaryClusterId ? 'throwaway' : 'another cluster';
 }
 
 /** Reports whether the temporary shares still unseal the peer, or undefined if its response is inconclusive. */

@@ -98,8 +98,8 @@ export function formatPeerNameList(targets: readonly Pick<PeerUnsealState, 'peer
 }
 
 /** Prefixes a message with the peer's name, unless it already starts with it, as the adapter's messages do. */
-export function prefixWithPeerName(peer: string, words: string): string {
-  return words.startsWith(peer) ? words : `${peer}: ${words}`;
+export function prefixWithPeerName(peer: string, message: string): string {
+  return message.startsWith(peer) ? message : `${peer}: ${message}`;
 }
 
 /** A peer to unseal, with its latest seal status. */

@@ -31,19 +31,22 @@ interface UnsealTargetSelection {
  */
 export async function selectPeersToUnseal(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
   { joining = false }: { readonly joining?: boolean } = {},
 ): Promise<UnsealTargetSelection> {
   const { namespace } = run.cluster;
   if (namespace === undefined) {
-    const takes = ({ state }: PeerStatus): boolean => state === 'sealed' || (joining && state === 'uninitialised');
+    const acceptsShares = ({ state }: PeerStatus): boolean =>
+      state === 'sealed' || (joining && state === 'uninitialised');
     return {
-      sealed: surveys.flatMap((one) =>
-        takes(one) && !isRemovedFromRaft(one) && one.seal !== undefined ? [{ peer: one.peer, seal: one.seal }] : [],
+      sealed: statuses.flatMap((one) =>
+        acceptsShares(one) && !isRemovedFromRaft(one) && one.seal !== undefined
+          ? [{ peer: one.peer, seal: one.seal }]
+          : [],
       ),
-      away: surveys.flatMap((survey) =>
-        survey.state === 'unreachable' || survey.state === 'uninitialised' || isRemovedFromRaft(survey)
-          ? [{ peer: survey.peer, why: describePeerState(survey) }]
+      away: statuses.flatMap((status) =>
+        status.state === 'unreachable' || status.state === 'uninitialised' || isRemovedFromRaft(status)
+          ? [{ peer: status.peer, why: describePeerState(status) }]
           : [],
       ),
     };
@@ -66,21 +69,22 @@ export async function selectPeersToUnseal(
  */
 export async function waitForNamespaceStandbys(
   run: CeremonyContext,
-  timeout: number,
+  timeoutMs: number,
 ): Promise<readonly UnsealFailure[]> {
   if (run.cluster.namespace === undefined) return [];
-  const look = async (): Promise<readonly PeerStatus[]> =>
+  const fetchPendingPeers = async (): Promise<readonly PeerStatus[]> =>
     (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
-  let behind = await look();
+  let pending = await fetchPendingPeers();
   // Do not wait for unreachable peers.
-  const isOver = (left: readonly PeerStatus[]): boolean => left.every(({ state }) => state === 'unreachable');
-  if (!isOver(behind)) {
-    const names = behind.map(({ peer }) => peer.name).join(', ');
-    behind = await run.people.progress(`${names}: waiting for the namespace to unseal, which takes a few seconds`, () =>
-      pollUntil(look, isOver, { timeoutMs: timeout, intervalMs: POLL_INTERVAL_MS, signal: run.signal }),
+  const isDone = (remaining: readonly PeerStatus[]): boolean => remaining.every(({ state }) => state === 'unreachable');
+  if (!isDone(pending)) {
+    const names = pending.map(({ peer }) => peer.name).join(', ');
+    pending = await run.people.progress(
+      `${names}: waiting for the namespace to unseal, which takes a few seconds`,
+      () => pollUntil(fetchPendingPeers, isDone, { timeoutMs, intervalMs: POLL_INTERVAL_MS, signal: run.signal }),
     );
   }
-  return behind.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) }));
+  return pending.map((status) => ({ peer: status.peer.name, why: describePeerState(status) }));
 }
 
 /** Returns a `Peer` for the namespace that sends seal status and unseal requests to the current active node. */

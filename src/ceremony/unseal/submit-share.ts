@@ -13,15 +13,15 @@ import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 export async function submitShareToPeer(
   run: CeremonyContext,
   target: PeerUnsealState,
-  given: SubmittedShare,
+  submitted: SubmittedShare,
 ): Promise<boolean> {
   const { unseal, counted } = target;
-  const { share, admission } = given;
+  const { share, admission } = submitted;
   if (counted.has(share.x) || target.dead.has(admission.fingerprint ?? '')) return false;
   const { nonce } = unseal.seal;
-  let answer: ShareSubmissionResponse;
+  let response: ShareSubmissionResponse;
   try {
-    answer = await submitShare(run, unseal, unseal.standing, given);
+    response = await submitShare(run, unseal, unseal.standing, submitted);
   } catch (error) {
     rethrowUnexpected(error);
     await run.record({ event: 'share.refused', reason: error.code, peer: unseal.peer });
@@ -32,20 +32,20 @@ export async function submitShareToPeer(
     return false;
   }
   target.why = undefined;
-  switch (answer.kind) {
+  switch (response.kind) {
     case 'complete':
       target.state = 'unsealed';
       break;
     case 'opening':
       target.state = 'opening';
-      target.answered = answer.isSure;
-      if (answer.why !== undefined) run.people.say(`  ${prefixWithPeerName(unseal.peer, answer.why)}`);
+      target.answered = response.isSure;
+      if (response.why !== undefined) run.people.say(`  ${prefixWithPeerName(unseal.peer, response.why)}`);
       break;
     case 'wrong set':
       counted.clear();
       return true;
     case 'unclear':
-      run.people.say(`${prefixWithPeerName(unseal.peer, answer.why)}. The share was not counted on that peer.`);
+      run.people.say(`${prefixWithPeerName(unseal.peer, response.why)}. The share was not counted on that peer.`);
       break;
     case 'again':
       run.people.say(
@@ -55,7 +55,7 @@ export async function submitShareToPeer(
       break;
     default:
       if (nonce !== '' && unseal.seal.nonce !== nonce) await recordReset(run, target);
-      if (answer.kind === 'counted') counted.set(share.x, admission);
+      if (response.kind === 'counted') counted.set(share.x, admission);
   }
   return false;
 }

@@ -37,7 +37,7 @@ export class PeerUnsealOperation implements QuorumOperation {
   seal: UnsealProgress;
   readonly #peer: Peer;
   readonly #options: UnsealRequestOptions;
-  #hadLast = false;
+  #receivedLastShare = false;
 
   constructor(peer: Peer, seal: UnsealProgress, options: UnsealRequestOptions = {}) {
     this.peer = peer.name;
@@ -56,15 +56,15 @@ export class PeerUnsealOperation implements QuorumOperation {
   /** The progress according to the peer's latest status. */
   get standing(): ShareSubmissionProgress {
     const { sealed, nonce, progress, threshold } = this.seal;
-    const state = !sealed ? 'complete' : this.#hadLast && progress === 0 ? 'opening' : 'collecting';
+    const state = !sealed ? 'complete' : this.#receivedLastShare && progress === 0 ? 'opening' : 'collecting';
     return { state, nonce, progress, required: threshold };
   }
 
   async give(share: Share): Promise<ShareSubmissionResponse> {
     const before = this.seal;
-    const last = before.progress + 1 >= before.threshold;
+    const isLastShare = before.progress + 1 >= before.threshold;
     // With a threshold of 1, the progress is 0 before the last share too.
-    this.#hadLast = last && before.progress > 0;
+    this.#receivedLastShare = isLastShare && before.progress > 0;
     const { migrate, signal } = this.#options;
     const text = encodeShareAsHex(share);
     try {
@@ -81,7 +81,7 @@ export class PeerUnsealOperation implements QuorumOperation {
         const hint = error.code === 'server-error' && error.hint !== undefined ? `. ${error.hint}` : '';
         return { kind: 'unclear', code: error.code, why: `${error.message}${hint}` };
       }
-      this.#hadLast = false;
+      this.#receivedLastShare = false;
       this.seal = { ...before, progress: 0, nonce: '' };
       return { kind: 'wrong set' };
     } finally {
@@ -91,7 +91,7 @@ export class PeerUnsealOperation implements QuorumOperation {
     if (!sealed) return { kind: 'complete', made: {} };
     // A joining Raft follower responds as if it had been reset (OpenBao 2.7.2, Vault 1.14.0), and unseals seconds
     // later.
-    if (last && progress === 0) return { kind: 'opening', isSure: true };
+    if (isLastShare && progress === 0) return { kind: 'opening', isSure: true };
     // The server counts identical shares once.
     if (nonce === before.nonce && progress === before.progress) return { kind: 'again' };
     return { kind: 'counted', progress, nonce };
@@ -100,6 +100,6 @@ export class PeerUnsealOperation implements QuorumOperation {
   async cancel(): Promise<void> {
     const { signal } = this.#options;
     this.seal = await this.#peer.resetUnseal({ signal });
-    this.#hadLast = false;
+    this.#receivedLastShare = false;
   }
 }

@@ -36,19 +36,20 @@ interface UnsealAttempt {
  * @throws QuorateError from `ParticipantInteraction` or from writing the record.
  */
 export async function unsealPeers(
-  whole: CeremonyContext,
+  context: CeremonyContext,
   peers: readonly SealedPeer[],
   options: UnsealOptions,
 ): Promise<readonly UnsealFailure[]> {
   const { kept, absent = [], migrate, set } = options;
-  if (whole.remote !== undefined && kept === undefined) return unsealRemotely(whole, whole.remote, peers, options);
-  const run = withSharePrompts(whole, set);
-  const call = { migrate, signal: run.signal };
+  if (context.remote !== undefined && kept === undefined)
+    return unsealRemotely(context, context.remote, peers, options);
+  const run = withSharePrompts(context, set);
+  const requestOptions = { migrate, signal: run.signal };
   const targets = [
-    ...peers.map(({ peer, seal }) => createPeerUnsealState(peer, seal, call)),
-    ...absent.map(({ peer, ...why }): PeerUnsealState => ({
-      ...createPeerUnsealState(peer, UNKNOWN_UNSEAL_PROGRESS, call),
-      ...why,
+    ...peers.map(({ peer, seal }) => createPeerUnsealState(peer, seal, requestOptions)),
+    ...absent.map(({ peer, ...failure }): PeerUnsealState => ({
+      ...createPeerUnsealState(peer, UNKNOWN_UNSEAL_PROGRESS, requestOptions),
+      ...failure,
       state: 'away',
     })),
   ];
@@ -58,8 +59,8 @@ export async function unsealPeers(
     await collectShares(run, attempt);
   } catch (error) {
     if (isQuorateError(error, 'deadline-passed')) {
-      const given = targets.filter(({ state, counted }) => state === 'sealed' && counted.size > 0);
-      await resetUnsealProgress(run, given);
+      const withProgress = targets.filter(({ state, counted }) => state === 'sealed' && counted.size > 0);
+      await resetUnsealProgress(run, withProgress);
     }
     throw error;
   } finally {
@@ -77,33 +78,33 @@ export async function unsealPeers(
 
 async function collectShares(run: CeremonyContext, attempt: UnsealAttempt): Promise<void> {
   const { targets, held, options } = attempt;
-  const giveHeld = async (to: readonly PeerUnsealState[]): Promise<void> => {
-    for (const given of [...held]) await submitShareToPeers(run, attempt, to, given);
+  const submitHeldShares = async (recipients: readonly PeerUnsealState[]): Promise<void> => {
+    for (const submitted of [...held]) await submitShareToPeers(run, attempt, recipients, submitted);
   };
-  await giveHeld(targets);
+  await submitHeldShares(targets);
   for (;;) {
     // Unreachable peers may be back. They receive the held shares, and all later ones.
-    const back = await Promise.all(targets.map((target) => recheckUnreachablePeer(run, target, options.wants)));
-    const fresh = targets.filter((_, index) => back[index]);
-    for (const target of fresh) await handleExistingProgress(run, target);
-    await giveHeld(fresh);
+    const needsShares = await Promise.all(targets.map((target) => recheckUnreachablePeer(run, target, options.wants)));
+    const recovered = targets.filter((_, index) => needsShares[index]);
+    for (const target of recovered) await handleExistingProgress(run, target);
+    await submitHeldShares(recovered);
     const waiting = targets.filter(({ state }) => state === 'sealed');
     if (waiting.length === 0) {
       const joining = targets.filter(({ state }) => state === 'joining');
       if (joining.length === 0) return;
       await waitUntilPeersJoinedRaft(run, joining);
-      await giveHeld(joining);
+      await submitHeldShares(joining);
       continue;
     }
-    const given = await promptForShare(run, buildSharePrompt(run, targets, waiting), {
+    const submitted = await promptForShare(run, buildSharePrompt(run, targets, waiting), {
       unlistedShare: options.unlistedShare ?? false,
       roster: options.set.roster,
       dead: findSharesRejectedByAllPeers(waiting),
     });
-    if (given === null) return;
-    held.push(given);
-    run.people.say(`  ${formatAcceptedShare(given)}`);
-    await submitShareToPeers(run, attempt, waiting, given);
+    if (submitted === null) return;
+    held.push(submitted);
+    run.people.say(`  ${formatAcceptedShare(submitted)}`);
+    await submitShareToPeers(run, attempt, waiting, submitted);
     if (options.hold !== true && options.kept === undefined) wipeHeldShares(attempt);
   }
 }
@@ -114,19 +115,19 @@ function buildSharePrompt(
   targets: readonly PeerUnsealState[],
   waiting: readonly PeerUnsealState[],
 ): SharePrompt {
-  const taken = findSharesAcceptedByAllPeers(waiting);
+  const acceptedShares = findSharesAcceptedByAllPeers(waiting);
   const seal = waiting[0]?.unseal.seal;
   const order = run.cluster.peers.map(({ name }) => name);
   return {
     needed: seal?.threshold ?? 0,
     given: Math.min(...waiting.map(({ unseal }) => unseal.seal.progress)),
     shares: seal?.shares ?? 0,
-    present: [...taken].map(([x, { holder }]) => holder ?? `x ${x}`),
+    present: [...acceptedShares].map(([x, { holder }]) => holder ?? `x ${x}`),
     peers: targets
       .map((target) => ({ name: target.peer.name, status: describePeerUnsealState(target) }))
       .sort((one, other) => order.indexOf(one.name) - order.indexOf(other.name)),
     single: seal?.shares === 1,
-    taken: new Set(taken.keys()),
+    taken: new Set(acceptedShares.keys()),
   };
 }
 
@@ -141,27 +142,31 @@ async function submitShareToPeers(
   run: CeremonyContext,
   attempt: UnsealAttempt,
   waiting: readonly PeerUnsealState[],
-  given: SubmittedShare,
+  submitted: SubmittedShare,
 ): Promise<void> {
   const { roster } = attempt.options.set;
   const sealed = waiting.filter(({ state }) => state === 'sealed');
-  const sets = sealed.map(({ counted }) => [...new Map([...counted, [given.share.x, given.admission]]).values()]);
-  const refusals = await Promise.all(sealed.map((target) => submitShareToPeer(run, target, given)));
+  const sets = sealed.map(({ counted }) => [
+    ...new Map([...counted, [submitted.share.x, submitted.admission]]).values(),
+  ]);
+  const rejections = await Promise.all(sealed.map((target) => submitShareToPeer(run, target, submitted)));
   await waitUntilPeersUnsealed(run, sealed);
-  const wrong = sealed.filter((_, index) => refusals[index]);
-  if (wrong.length === 0) return;
+  const rejectingPeers = sealed.filter((_, index) => rejections[index]);
+  if (rejectingPeers.length === 0) return;
   // The held shares belong to the wrong set too.
   wipeHeldShares(attempt);
   for (const [index, target] of sealed.entries()) {
-    if (refusals[index] !== true) continue;
+    if (rejections[index] !== true) continue;
     target.dead = new Set([
       ...target.dead,
       ...findRejectedShareFingerprints(roster, sets[index] ?? [], target.unseal.seal.threshold),
     ]);
   }
-  const listed = wrong.every(({ dead }) => dead.has(given.admission.fingerprint ?? ''));
+  const matchesRoster = rejectingPeers.every(({ dead }) => dead.has(submitted.admission.fingerprint ?? ''));
   await run.people.refused(
-    listed ? createOutdatedRosterError(formatPeerNameList(wrong)) : createWrongSharesError(formatPeerNameList(wrong)),
+    matchesRoster
+      ? createOutdatedRosterError(formatPeerNameList(rejectingPeers))
+      : createWrongSharesError(formatPeerNameList(rejectingPeers)),
   );
 }
 

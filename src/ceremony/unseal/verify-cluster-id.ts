@@ -14,8 +14,8 @@ export async function assertSameClusterId(
   peers: readonly Peer[],
   expected?: string,
 ): Promise<void> {
-  const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
-  for (const { peer, state, seal, health } of surveys) {
+  const statuses = await fetchPeerStatuses(peers, { signal: run.signal });
+  for (const { peer, state, seal, health } of statuses) {
     await run.record({
       event: 'peer',
       peer: peer.name,
@@ -31,16 +31,16 @@ export async function assertSameClusterId(
       threshold: seal?.threshold,
     });
   }
-  const anonymous = surveys.filter((one) => isPeerUnsealed(one) && one.seal?.clusterId === undefined);
-  if (anonymous.length > 0) {
-    const names = anonymous.map(({ peer }) => peer.name).join(', ');
+  const withoutId = statuses.filter((one) => isPeerUnsealed(one) && one.seal?.clusterId === undefined);
+  if (withoutId.length > 0) {
+    const names = withoutId.map(({ peer }) => peer.name).join(', ');
     await recordAndShowNote(
       run,
       `Not checked whether the peers are one cluster: no cluster id is reported by ${names}.`,
     );
   }
   const ids = new Map<string, string[]>();
-  for (const { peer, seal } of surveys) {
+  for (const { peer, seal } of statuses) {
     if (seal?.clusterId !== undefined) ids.set(seal.clusterId, [...(ids.get(seal.clusterId) ?? []), peer.name]);
   }
   const list = [...ids].map(([id, names]) => `${id} (${names.join(', ')})`).join('; ');

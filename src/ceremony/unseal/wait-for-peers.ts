@@ -25,7 +25,7 @@ export const RAFT_JOIN_STALLED_MESSAGE = `received its shares but is still seale
 export async function recheckUnreachablePeer(
   run: CeremonyContext,
   target: PeerUnsealState,
-  wants: ShareCountCheck = () => undefined,
+  checkShareCounts: ShareCountCheck = () => undefined,
 ): Promise<boolean> {
   const isStalled = target.cause === 'join-stalled';
   if (target.state !== 'away' || (target.cause !== undefined && !isStalled)) return false;
@@ -42,21 +42,25 @@ export async function recheckUnreachablePeer(
     target.cause = 'removed';
     return false;
   }
-  const odd = seal.sealed ? wants(seal) : undefined;
-  if (odd !== undefined) {
-    target.why = odd;
+  const mismatch = seal.sealed ? checkShareCounts(seal) : undefined;
+  if (mismatch !== undefined) {
+    target.why = mismatch;
     target.otherShares = true;
     return false;
   }
   const { nonce, progress } = target.unseal.seal;
-  const same = nonce !== '' && seal.nonce === nonce && seal.progress === progress;
+  const keptProgress = nonce !== '' && seal.nonce === nonce && seal.progress === progress;
   target.why = undefined;
   target.otherShares = undefined;
   target.unseal.seal = seal;
   target.state = seal.sealed ? 'sealed' : 'unsealed';
-  const how = !seal.sealed ? 'unsealed' : same ? 'and has kept its unseal progress' : 'and needs all shares again';
-  run.people.say(`${target.peer.name} is reachable now, ${how}.`);
-  if (same) return false;
+  const detail = !seal.sealed
+    ? 'unsealed'
+    : keptProgress
+      ? 'and has kept its unseal progress'
+      : 'and needs all shares again';
+  run.people.say(`${target.peer.name} is reachable now, ${detail}.`);
+  if (keptProgress) return false;
   target.counted.clear();
   return seal.sealed;
 }
@@ -65,17 +69,17 @@ export async function recheckUnreachablePeer(
 export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: readonly PeerUnsealState[]): Promise<void> {
   const opening = targets.filter(({ state }) => state === 'opening');
   if (opening.length === 0) return;
-  const [verb, whose] = opening.length === 1 ? ['has', 'its'] : ['have', 'their'];
+  const [verb, possessive] = opening.length === 1 ? ['has', 'its'] : ['have', 'their'];
   await run.people.progress(
-    `${formatPeerNameList(opening)} ${verb} ${whose} shares and ${opening.length === 1 ? 'is' : 'are'} joining`,
+    `${formatPeerNameList(opening)} ${verb} ${possessive} shares and ${opening.length === 1 ? 'is' : 'are'} joining`,
     (update) =>
       Promise.all(
         opening.map(async (target) => {
-          const timeout = target.answered === false ? LOST_RESPONSE_TIMEOUT_MS : RAFT_JOIN_TIMEOUT_MS;
-          const seal = await pollSeal(run, target.peer, timeout, (one) => !one.sealed);
+          const timeoutMs = target.answered === false ? LOST_RESPONSE_TIMEOUT_MS : RAFT_JOIN_TIMEOUT_MS;
+          const seal = await pollSeal(run, target.peer, timeoutMs, (one) => !one.sealed);
           applyUnsealResult(run, target, seal);
-          const left = opening.filter(({ state }) => state === 'opening');
-          if (left.length > 0) update(`waiting for ${formatPeerNameList(left)}`);
+          const remaining = opening.filter(({ state }) => state === 'opening');
+          if (remaining.length > 0) update(`waiting for ${formatPeerNameList(remaining)}`);
         }),
       ),
   );
@@ -127,18 +131,18 @@ function probeSealStatus(run: CeremonyContext, peer: Peer): Promise<SealStatus |
   return tryFetchSealStatus(peer, { signal: run.signal, timeout: RECHECK_TIMEOUT_MS });
 }
 
-/** Returns the first seal status that `wanted` accepts, or undefined on timeout. */
+/** Returns the first seal status that `predicate` accepts, or undefined on timeout. */
 async function pollSeal(
   run: CeremonyContext,
   peer: Peer,
-  within: number,
-  wanted: (seal: SealStatus) => boolean,
+  timeoutMs: number,
+  predicate: (seal: SealStatus) => boolean,
 ): Promise<SealStatus | undefined> {
-  const isWanted = (seal: SealStatus | undefined): boolean => seal !== undefined && wanted(seal);
-  const seal = await pollUntil(() => probeSealStatus(run, peer), isWanted, {
-    timeoutMs: within,
+  const isSatisfied = (seal: SealStatus | undefined): boolean => seal !== undefined && predicate(seal);
+  const seal = await pollUntil(() => probeSealStatus(run, peer), isSatisfied, {
+    timeoutMs,
     intervalMs: POLL_INTERVAL_MS,
     signal: run.signal,
   });
-  return isWanted(seal) ? seal : undefined;
+  return isSatisfied(seal) ? seal : undefined;
 }

@@ -14,9 +14,9 @@ interface ParserHooks {
   /** The stream for help that commander prints instead of an error. */
   readonly help: NodeJS.WriteStream;
   /** Called for each command or group name, before the following words are parsed. */
-  readonly found: (name: string, entry: CommandTableEntry, verb: Program) => void;
+  readonly found: (name: string, entry: CommandTableEntry, subcommand: Program) => void;
   /** @param repeated the single-value options that were given different values. */
-  readonly run: (command: Command, given: ParsedArguments, repeated: readonly string[]) => Promise<void>;
+  readonly run: (command: Command, parsed: ParsedArguments, repeated: readonly string[]) => Promise<void>;
 }
 
 /** Builds the commander program for the command table. A command is loaded only when its name is parsed. */
@@ -24,7 +24,7 @@ export function buildCommanderProgram(
   table: Readonly<Record<string, CommandTableEntry>>,
   version: string,
   streams: Pick<ProcessIo, 'stdout'>,
-  reader: ParserHooks,
+  hooks: ParserHooks,
 ): Program {
   const program = new Program('quorate');
   program
@@ -38,61 +38,61 @@ export function buildCommanderProgram(
     .exitOverride()
     .configureOutput({
       writeOut: (text) => void streams.stdout.write(text),
-      writeErr: (text) => void reader.help.write(text),
-      getErrHelpWidth: () => (reader.help.isTTY ? reader.help.columns : 80),
+      writeErr: (text) => void hooks.help.write(text),
+      getErrHelpWidth: () => (hooks.help.isTTY ? hooks.help.columns : 80),
       outputError: () => undefined,
     })
-    .configureHelp({ subcommandTerm: (verb) => verb.name() })
+    .configureHelp({ subcommandTerm: (subcommand) => subcommand.name() })
     .commandsGroup('Other:')
     .helpCommand('help [command...]', 'Show help for a command');
   addCommonOptions(program);
-  addSubcommands(program, table, reader);
+  addSubcommands(program, table, hooks);
   return program;
 }
 
-function addSubcommands(
-  parent: Program,
-  table: Readonly<Record<string, CommandTableEntry>>,
-  reader: ParserHooks,
-): void {
+function addSubcommands(parent: Program, table: Readonly<Record<string, CommandTableEntry>>, hooks: ParserHooks): void {
   for (const [name, { summary, group }] of Object.entries(table)) {
-    const verb = parent.command(name).description(summary).commandsGroup('Commands:');
-    if (group !== undefined) verb.helpGroup(`${group}:`);
+    const subcommand = parent.command(name).description(summary).commandsGroup('Commands:');
+    if (group !== undefined) subcommand.helpGroup(`${group}:`);
   }
-  parent.hook('preSubcommand', async (_, verb) => {
-    const entry = table[verb.name()];
+  parent.hook('preSubcommand', async (_, subcommand) => {
+    const entry = table[subcommand.name()];
     if (entry === undefined) return;
-    if (entry.commands !== undefined) addSubcommands(verb, entry.commands, reader);
-    if (entry.load !== undefined) configureCommand(verb, (await entry.load()).command, reader);
-    addCommonOptions(verb);
-    reader.found(verb.name(), entry, verb);
+    if (entry.commands !== undefined) addSubcommands(subcommand, entry.commands, hooks);
+    if (entry.load !== undefined) configureCommand(subcommand, (await entry.load()).command, hooks);
+    addCommonOptions(subcommand);
+    hooks.found(subcommand.name(), entry, subcommand);
   });
 }
 
-function configureCommand(verb: Program, command: Command, reader: ParserHooks): void {
+function configureCommand(subcommand: Program, command: Command, hooks: ParserHooks): void {
   for (const { name, optional, variadic, description } of command.arguments ?? []) {
-    const inner = variadic === true ? `${name}...` : name;
-    verb.argument(optional === true ? `[${inner}]` : `<${inner}>`, description);
+    const placeholder = variadic === true ? `${name}...` : name;
+    subcommand.argument(optional === true ? `[${placeholder}]` : `<${placeholder}>`, description);
   }
   const repeated = new Set<string>();
   for (const [name, spec] of Object.entries(command.options)) {
-    verb.addOption(buildOption(name, spec));
-    let earlier: unknown;
-    verb.on(`option:${name}`, (value: unknown) => {
-      if (spec.repeat !== true && earlier !== undefined && earlier !== value) repeated.add(name);
-      earlier = value;
+    subcommand.addOption(buildOption(name, spec));
+    let previousValue: unknown;
+    subcommand.on(`option:${name}`, (value: unknown) => {
+      if (spec.repeat !== true && previousValue !== undefined && previousValue !== value) repeated.add(name);
+      previousValue = value;
     });
-    if (spec.formerly !== undefined) verb.addOption(buildOption(spec.formerly, { ...spec, short: '' }).hideHelp());
+    if (spec.formerly !== undefined)
+      subcommand.addOption(buildOption(spec.formerly, { ...spec, short: '' }).hideHelp());
   }
   const examples = command.examples.map((one) => `  $ ${one.command}\n      ${one.text}`);
-  if (examples.length > 0) verb.addHelpText('after', `\nExamples:\n${examples.join('\n')}`);
-  verb.action(() => reader.run(command, { args: verb.args, values: readOptionValues(verb, command) }, [...repeated]));
+  if (examples.length > 0) subcommand.addHelpText('after', `\nExamples:\n${examples.join('\n')}`);
+  subcommand.action(() =>
+    hooks.run(command, { args: subcommand.args, values: readOptionValues(subcommand, command) }, [...repeated]),
+  );
 }
 
 /** Adds the common options, except those that the command defines itself. */
-function addCommonOptions(verb: Program): void {
+function addCommonOptions(subcommand: Program): void {
   for (const [name, spec] of Object.entries(COMMON_OPTIONS)) {
-    if (!verb.options.some(({ long }) => long === `--${name}`)) verb.addOption(buildOption(name, spec).hideHelp());
+    if (!subcommand.options.some(({ long }) => long === `--${name}`))
+      subcommand.addOption(buildOption(name, spec).hideHelp());
   }
 }
 
@@ -103,18 +103,19 @@ function buildOption(name: string, spec: OptionSpec): Option {
     formatOptionDescription(spec),
   );
   if (spec.choices !== undefined) option.choices([...spec.choices]);
-  if (spec.repeat === true) option.argParser((value: string, before?: readonly string[]) => [...(before ?? []), value]);
+  if (spec.repeat === true)
+    option.argParser((value: string, previousValues?: readonly string[]) => [...(previousValues ?? []), value]);
   return option;
 }
 
 /** Returns option values by long name, as commands declare them, rather than in commander's camel case. */
-function readOptionValues(verb: Program, command: Command): Record<string, unknown> {
+function readOptionValues(subcommand: Program, command: Command): Record<string, unknown> {
   const values: Record<string, unknown> = {};
-  for (const option of verb.options) {
+  for (const option of subcommand.options) {
     const key = option.attributeName();
     // Common options may also precede the command name.
-    for (let at: Program | null = verb; at !== null; at = at.parent) {
-      const value: unknown = at.getOptionValue(key);
+    for (let current: Program | null = subcommand; current !== null; current = current.parent) {
+      const value: unknown = current.getOptionValue(key);
       if (value === undefined) continue;
       values[(option.long ?? '').replace(/^--/, '')] = value;
       break;

@@ -19,17 +19,18 @@ const HISTORY_ADVICE =
 
 /**
  * Rejects a share or token given as an argument, without printing it; errors, titles and records would otherwise show
- * it. `others` counts the arguments after --, which are not checked if they belong to another program.
+ * it. `programArgumentCount` counts the arguments after --, which are not checked if they belong to another program.
  * @throws QuorateError `usage`.
  */
 export function assertNoSecretArguments(
-  { arguments: named = [], options }: Pick<Command, 'arguments' | 'options'>,
+  { arguments: argumentSpecs = [], options }: Pick<Command, 'arguments' | 'options'>,
   { args, values }: ParsedArguments,
-  others: number,
+  programArgumentCount: number,
 ): void {
-  const runsProgram = PROGRAM_ARGUMENTS.has(named.at(-1)?.name ?? '');
-  args.slice(0, args.length - (runsProgram ? others : 0)).forEach((word, index) => {
-    if (isSecretValue(word)) throw secretArgumentError((named[index] ?? named.at(-1))?.name ?? 'an argument');
+  const runsProgram = PROGRAM_ARGUMENTS.has(argumentSpecs.at(-1)?.name ?? '');
+  args.slice(0, args.length - (runsProgram ? programArgumentCount : 0)).forEach((word, index) => {
+    if (isSecretValue(word))
+      throw secretArgumentError((argumentSpecs[index] ?? argumentSpecs.at(-1))?.name ?? 'an argument');
   });
   for (const [name, value] of Object.entries(values)) {
     const isSecret = (word: unknown): boolean => typeof word === 'string' && isSecretValue(word, options[name]?.value);

@@ -51,12 +51,12 @@ const VAULT_ONLY_COMMANDS = [
 export function suggestEquivalentOfVaultCommand(argv: readonly string[]): QuorateError | undefined {
   const [first = '', second = ''] = argv.filter((word) => !word.startsWith('-'));
   const name = OPERATOR_SUBCOMMANDS.includes(first) ? `operator ${first}` : first;
-  const known = [`${name} ${second}`, name].find((one) => Object.hasOwn(VAULT_COMMAND_EQUIVALENTS, one));
-  const typed = known?.endsWith(` ${second}`) === true ? `${first} ${second}` : first;
-  if (known !== undefined) {
-    const [instead, meaning] = VAULT_COMMAND_EQUIVALENTS[known] ?? ['', ''];
+  const matchedCommand = [`${name} ${second}`, name].find((one) => Object.hasOwn(VAULT_COMMAND_EQUIVALENTS, one));
+  const typed = matchedCommand?.endsWith(` ${second}`) === true ? `${first} ${second}` : first;
+  if (matchedCommand !== undefined) {
+    const [replacement, description] = VAULT_COMMAND_EQUIVALENTS[matchedCommand] ?? ['', ''];
     return new QuorateError('usage', `quorate has no command '${typed}'`, {
-      hint: `Use: ${instead.replace(/^bao/, getVaultCliName())}, which ${meaning}.`,
+      hint: `Use: ${replacement.replace(/^bao/, getVaultCliName())}, which ${description}.`,
     });
   }
   if (!VAULT_ONLY_COMMANDS.includes(first)) return undefined;

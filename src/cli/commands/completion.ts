@@ -64,11 +64,11 @@ export function createCompletionCommand(table: Table): Command {
 
 /** Returns the candidates for the last of `words`, the words after `quorate`. The last word may be empty. */
 export async function findCompletions(table: Table, words: readonly string[]): Promise<Candidates> {
-  const before = words.slice(0, -1);
+  const previousWords = words.slice(0, -1);
   const last = words.at(-1) ?? '';
   let names: Table | undefined = table;
   let entry: CommandTableEntry | undefined;
-  for (const word of withoutGlobals(before)) {
+  for (const word of withoutGlobals(previousWords)) {
     if (names === undefined || !Object.hasOwn(names, word)) break;
     entry = names[word];
     names = entry?.commands;
@@ -78,19 +78,19 @@ export async function findCompletions(table: Table, words: readonly string[]): P
 
   const assigned = /^--([a-z-]+)=(.*)$/.exec(last);
   if (assigned !== null) {
-    const [, name = '', start = ''] = assigned;
-    const { values, files } = completeOptionValue(options[name], start);
+    const [, name = '', prefix = ''] = assigned;
+    const { values, files } = completeOptionValue(options[name], prefix);
     return { values: values.map((one) => ({ ...one, value: `--${name}=${one.value}` })), files };
   }
-  const asking = findOption(options, before.at(-1));
-  if (asking?.value !== undefined) return completeOptionValue(asking, last);
+  const pendingOption = findOption(options, previousWords.at(-1));
+  if (pendingOption?.value !== undefined) return completeOptionValue(pendingOption, last);
   if (last.startsWith('-')) {
-    const all = Object.entries(options).map(([name, { description }]) => ({ value: `--${name}`, description }));
-    return { values: all.filter(({ value }) => value.startsWith(last)), files: false };
+    const candidates = Object.entries(options).map(([name, { description }]) => ({ value: `--${name}`, description }));
+    return { values: candidates.filter(({ value }) => value.startsWith(last)), files: false };
   }
   if (names !== undefined) {
-    const all = Object.entries(names).map(([value, { summary }]) => ({ value, description: summary }));
-    return { values: all.filter(({ value }) => value.startsWith(last)), files: false };
+    const candidates = Object.entries(names).map(([value, { summary }]) => ({ value, description: summary }));
+    return { values: candidates.filter(({ value }) => value.startsWith(last)), files: false };
   }
   return { values: [], files: (command?.arguments ?? []).length > 0 };
 }
@@ -107,9 +107,9 @@ function findOption(options: Readonly<Record<string, OptionSpec>>, word = ''): O
   return Object.values(options).find(({ short }) => short !== undefined && word === `-${short}`);
 }
 
-function completeOptionValue(option: OptionSpec | undefined, start: string): Candidates {
+function completeOptionValue(option: OptionSpec | undefined, prefix: string): Candidates {
   const values = (option?.choices ?? [])
-    .filter((choice) => choice.startsWith(start))
+    .filter((choice) => choice.startsWith(prefix))
     .map((value) => ({ value, description: '' }));
   return { values, files: option?.value !== undefined && option.choices === undefined };
 }

@@ -24,28 +24,28 @@ export interface ConfigDraft {
    * address. Returns undefined if neither is set.
    * @throws QuorateError `usage`, `environment-hostile`.
    */
-  servers(choice: ClusterSelection): ClusterConfig | undefined;
+  servers(selection: ClusterSelection): ClusterConfig | undefined;
   /**
    * Returns the config entry for a cluster in Kubernetes.
    * @throws QuorateError `usage`, `environment-hostile`.
    */
   pods(kubernetes: KubernetesConfig, ca: string | undefined): ClusterConfig;
   /** Connects to a described cluster. Nothing is sent to its servers yet. @throws QuorateError as `connectCluster`. */
-  cluster(name: string, described: ClusterConfig, login?: string): Promise<ConnectedCluster>;
+  cluster(name: string, clusterConfig: ClusterConfig, login?: string): Promise<ConnectedCluster>;
 }
 
-/** @param keep called with every cluster, so that its connections are closed when the command ends. */
+/** @param trackCluster called with every cluster, so that its connections are closed when the command ends. */
 export function createConfigDraft(
   env: Environment,
   cwd: string,
-  named: string | undefined,
-  keep: (cluster: ConnectedCluster) => ConnectedCluster,
+  configPath: string | undefined,
+  trackCluster: (cluster: ConnectedCluster) => ConnectedCluster,
   signal?: AbortSignal,
 ): ConfigDraft {
-  const file = resolve(cwd, named ?? CONFIG_FILE);
+  const file = resolve(cwd, configPath ?? CONFIG_FILE);
   return {
     file,
-    servers: (choice) => describeServers(choice, env, cwd),
+    servers: (selection) => describeServers(selection, env, cwd),
     pods(kubernetes, ca) {
       const tls =
         kubernetes['accept-plaintext'] === true
@@ -53,16 +53,18 @@ export function createConfigDraft(
           : describeTls({ ...readTlsVariables(env), ...omitUndefined({ ca }) }, cwd);
       return { kubernetes, ...tls, peers: [], auth: { method: 'token' }, namespaces: [] };
     },
-    async cluster(name, described, login) {
-      const config = { clusters: { [name]: described }, policy: DEFAULT_CEREMONY_POLICY, file };
-      return keep(await connectCluster({ cluster: name, ...omitUndefined({ login }) }, config, env, cwd, signal));
+    async cluster(name, clusterConfig, login) {
+      const config = { clusters: { [name]: clusterConfig }, policy: DEFAULT_CEREMONY_POLICY, file };
+      return trackCluster(
+        await connectCluster({ cluster: name, ...omitUndefined({ login }) }, config, env, cwd, signal),
+      );
     },
   };
 }
 
-function describeServers(choice: ClusterSelection, env: Environment, cwd: string): ClusterConfig | undefined {
-  const addresses = [choice.address ?? readVaultVariable(env, 'ADDR') ?? []].flat();
-  const settings = addresses.map((address) => resolveServerSettings(address, choice, env, cwd));
+function describeServers(selection: ClusterSelection, env: Environment, cwd: string): ClusterConfig | undefined {
+  const addresses = [selection.address ?? readVaultVariable(env, 'ADDR') ?? []].flat();
+  const settings = addresses.map((address) => resolveServerSettings(address, selection, env, cwd));
   const [first] = settings;
   if (first === undefined) return undefined;
   return {

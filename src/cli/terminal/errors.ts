@@ -15,30 +15,30 @@ interface ErrorStreams {
  * @returns the exit status.
  */
 export async function reportError(error: unknown, argv: readonly string[], streams: ErrorStreams): Promise<number> {
-  const known = isQuorateError(error)
+  const reportedError = isQuorateError(error)
     ? error
     : isFileSystemError(error)
       ? toFileError(error.path ?? 'a file', error)
       : asBug(error);
   const bold = isColourAllowed(streams.stderr, streams.env) ? (await import('chalk')).default.red.bold : String;
-  if (known.code === 'cancelled') {
-    streams.stderr.write(`cancelled  ${known.message}\n`);
+  if (reportedError.code === 'cancelled') {
+    streams.stderr.write(`cancelled  ${reportedError.message}\n`);
   } else {
     const lines = [
-      ...wrapWithHangingIndent(`${bold('error')}  `, `${known.code}: ${known.message}`),
+      ...wrapWithHangingIndent(`${bold('error')}  `, `${reportedError.code}: ${reportedError.message}`),
       // A single detail is already part of the message.
-      ...(known.faults.length === 1 && known.message.endsWith(known.faults[0]?.message ?? '-')
+      ...(reportedError.faults.length === 1 && reportedError.message.endsWith(reportedError.faults[0]?.message ?? '-')
         ? []
-        : known.faults
+        : reportedError.faults
       ).flatMap(({ line, column, message }) =>
         wrapLines(`${line === undefined ? '' : `line ${line}, column ${column ?? 1}: `}${message}`, 78, '       '),
       ),
-      ...(known.hint === undefined ? [] : wrapWithHangingIndent('hint   ', known.hint)),
+      ...(reportedError.hint === undefined ? [] : wrapWithHangingIndent('hint   ', reportedError.hint)),
     ];
     streams.stderr.write(`${lines.join('\n')}\n`);
   }
-  if (wantsJson(argv, streams.env)) streams.stdout.write(`${JSON.stringify({ error: known }, null, 2)}\n`);
-  return known.exit;
+  if (wantsJson(argv, streams.env)) streams.stdout.write(`${JSON.stringify({ error: reportedError }, null, 2)}\n`);
+  return reportedError.exit;
 }
 
 /** Formats an error from writing to standard output, such as a full disk. */
@@ -50,17 +50,17 @@ export function formatStdoutError(error: Error): string {
 function asBug(error: unknown): QuorateError {
   if (error instanceof Error && error.name === 'AbortError') return new QuorateError('cancelled', 'interrupted');
   const kind = error instanceof Error ? error.name : typeof error;
-  const place = error instanceof Error ? /\n\s+at (.*)/.exec(error.stack ?? '')?.[1] : undefined;
-  return new QuorateError('bug', `internal error (${kind}${place === undefined ? '' : ` at ${place}`})`, {
+  const location = error instanceof Error ? /\n\s+at (.*)/.exec(error.stack ?? '')?.[1] : undefined;
+  return new QuorateError('bug', `internal error (${kind}${location === undefined ? '' : ` at ${location}`})`, {
     hint: `Please report this bug. No data is known to be lost, and a ceremony can be resumed from its folder. Exit status ${EXIT.bug}.`,
   });
 }
 
 function wantsJson(argv: readonly string[], env: ErrorStreams['env']): boolean {
   // Arguments after `--` belong to another program.
-  const own = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
-  const index = own.indexOf('--format');
-  if (index !== -1) return own[index + 1] === 'json';
-  const joined = own.find((word) => word.startsWith('--format='));
+  const ownWords = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
+  const index = ownWords.indexOf('--format');
+  if (index !== -1) return ownWords[index + 1] === 'json';
+  const joined = ownWords.find((word) => word.startsWith('--format='));
   return (joined?.slice('--format='.length) ?? env['BAO_FORMAT'] ?? env['VAULT_FORMAT']) === 'json';
 }

@@ -2,7 +2,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { mayContainSecret } from '../../core/secret-detection.ts';
-import { expandPath, type ShellVariables } from './shell-path.ts';
+import { expandPath, type ShellVariables } from './expand-path.ts';
 import type { ExpectedPromptInput } from './terminal.ts';
 
 /**
@@ -20,51 +20,51 @@ const MIN_PREFIX_LENGTH = 3;
 export function createSafePrefixMeasure(expected: ExpectedPromptInput, env: ShellVariables = {}): SafePrefixMeasure {
   if (expected === 'words') return measurePlainWords;
   if ('path' in expected) return createShellPathMeasure(expected.path, env);
-  const fits =
+  const matchesExpected =
     'start' in expected
       ? (text: string) => text.startsWith(expected.start) || expected.start.startsWith(text)
       : (text: string) => expected.answers.some((one) => one.startsWith(text.trim().toLowerCase()));
-  return (text) => (fits(text) ? text.length : 0);
+  return (text) => (matchesExpected(text) ? text.length : 0);
 }
 
 /** Replaces each character after the safe prefix with an asterisk. The length is kept, for cursor positioning. */
-export function maskInput(text: string, known: SafePrefixMeasure): string {
-  const seen = Math.min(known(text), text.length);
-  return `${text.slice(0, seen)}${'*'.repeat(text.length - seen)}`;
+export function maskInput(text: string, measureSafePrefix: SafePrefixMeasure): string {
+  const visibleLength = Math.min(measureSafePrefix(text), text.length);
+  return `${text.slice(0, visibleLength)}${'*'.repeat(text.length - visibleLength)}`;
 }
 
 /** Measures the prefix of a path that leads to an existing file, read literally or as a shell would. */
 function createShellPathMeasure(folder: string, env: ShellVariables): SafePrefixMeasure {
-  const literal = createLiteralPathMeasure(folder);
+  const measureLiteral = createLiteralPathMeasure(folder);
   const leadsToFile = (text: string): boolean => {
     const path = expandPath(text, env);
-    return path !== '' && literal(path) === path.length;
+    return path !== '' && measureLiteral(path) === path.length;
   };
   return (text) => {
-    const known = [text, text.slice(0, text.lastIndexOf('/') + 1)].find(leadsToFile) ?? '';
-    return Math.max(literal(text), known.length);
+    const existingPrefix = [text, text.slice(0, text.lastIndexOf('/') + 1)].find(leadsToFile) ?? '';
+    return Math.max(measureLiteral(text), existingPrefix.length);
   };
 }
 
 /** Measures the prefix of a literal path that leads to an existing file or folder. */
 function createLiteralPathMeasure(folder: string): SafePrefixMeasure {
-  const listed = new Map<string, readonly string[]>();
-  const namesIn = (place: string): readonly string[] => {
-    let names = listed.get(place);
+  const namesByFolder = new Map<string, readonly string[]>();
+  const listNames = (directory: string): readonly string[] => {
+    let names = namesByFolder.get(directory);
     if (names === undefined) {
       try {
-        names = readdirSync(place);
+        names = readdirSync(directory);
       } catch {
         names = [];
       }
-      listed.set(place, names);
+      namesByFolder.set(directory, names);
     }
     return names;
   };
   return (text) => {
     const end = text.lastIndexOf('/') + 1;
     const last = text.slice(end);
-    const names = ['.', '..', ...namesIn(resolve(folder, text.slice(0, end)))];
+    const names = ['.', '..', ...listNames(resolve(folder, text.slice(0, end)))];
     if (names.includes(last) || (last.length >= MIN_PREFIX_LENGTH && names.some((name) => name.startsWith(last)))) {
       return text.length;
     }
@@ -106,13 +106,13 @@ interface HiddenAnswerHistory {
 
 export function createSecretRecogniser(): HiddenAnswerHistory {
   const key = randomBytes(32);
-  const seen = new Set<string>();
+  const digests = new Set<string>();
   const digest = (text: string): string => createHmac('sha256', key).update(text.trim()).digest('base64');
   return {
     add: (text) => {
-      if (text.trim().length >= MIN_PREFIX_LENGTH) seen.add(digest(text));
+      if (text.trim().length >= MIN_PREFIX_LENGTH) digests.add(digest(text));
     },
-    has: (text) => [text, ...text.split(/\s+/)].some((one) => seen.has(digest(one))),
+    has: (text) => [text, ...text.split(/\s+/)].some((one) => digests.has(digest(one))),
   };
 }
 

@@ -33,7 +33,7 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
   const colour = isColourAllowed(stderr, env) && (format !== 'table' || isColourAllowed(settings.stdout, env));
   const paint = colour ? await loadColours() : PLAIN;
   // Some terminals, such as serial consoles, report a width of 0. A spinner would clear lines there endlessly.
-  const spinning = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
+  const useSpinner = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
   const toYaml = format === 'yaml' ? (await import('../../core/documents/yaml.ts')).renderYaml : String;
   const say = (line = ''): void => void stderr.write(`${line}\n`);
   return {
@@ -42,8 +42,8 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
     say,
     warn: (line) => {
       // Without a terminal, keep the warning on one line for logs.
-      const word = `${paint.warn('warning')}  `;
-      for (const one of stderr.isTTY ? wrapWithHangingIndent(word, line) : [`${word}${line}`]) say(one);
+      const prefix = `${paint.warn('warning')}  `;
+      for (const one of stderr.isTTY ? wrapWithHangingIndent(prefix, line) : [`${prefix}${line}`]) say(one);
     },
     result: (value, table) => {
       // Access stdout only when there is a result: accessing the stream opens it, which takes time.
@@ -58,7 +58,7 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
       else stdout.write(format === 'yaml' ? `---\n${toYaml(value)}` : `${JSON.stringify(value)}\n`);
     },
     progress: (title, work, { terminalOnly = false } = {}) =>
-      spinning
+      useSpinner
         ? runWithSpinner(stderr, title, work)
         : runWithPlainProgress(terminalOnly ? () => undefined : say, title, work),
   };

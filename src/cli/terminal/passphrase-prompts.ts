@@ -43,14 +43,14 @@ export function showRecoverableError({ output }: Pick<Terminal, 'output'>, error
  */
 export async function retryIfUserConfirms<T>(
   terminal: Terminal,
-  isSlip: (error: QuorateError) => boolean,
+  isUserError: (error: QuorateError) => boolean,
   work: () => Promise<T>,
 ): Promise<T> {
   for (;;) {
     try {
       return await work();
     } catch (error) {
-      if (!terminal.prompts.interactive || !isQuorateError(error) || !isSlip(error)) throw error;
+      if (!terminal.prompts.interactive || !isQuorateError(error) || !isUserError(error)) throw error;
       showRecoverableError(terminal, error);
       if (!(await terminal.prompts.confirm('Try again?'))) throw error;
     }

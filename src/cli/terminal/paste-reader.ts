@@ -9,26 +9,28 @@ const BRACKETED_PASTE_MARKERS = /\x1b\[20[01]~/g;
  * terminal's line editing keeps. The terminal must be in raw mode.
  */
 export interface PasteReader {
-  /** Returns the next line, undefined if none arrives within `patience` milliseconds, or null after Ctrl-D. */
-  next(patience: number, signal: AbortSignal): Promise<string | undefined | null>;
+  /** Returns the next line, undefined if none arrives within `timeoutMs` milliseconds, or null after Ctrl-D. */
+  next(timeoutMs: number, signal: AbortSignal): Promise<string | undefined | null>;
   /** Releases the terminal to another reader and drops any partial line. */
   stop(): void;
 }
 
 export function createPasteReader(stdin: NodeJS.ReadStream): PasteReader {
   const lines: (string | null)[] = [];
-  let rest = '';
+  let partialLine = '';
   let wake: (() => void) | undefined;
   const collect = (chunk: Uint8Array): void => {
-    const ended = chunk.includes(CTRL_D);
-    const parts = `${rest}${new TextDecoder().decode(chunk)}`.replaceAll(BRACKETED_PASTE_MARKERS, '').split(/[\r\n]+/);
-    rest = (parts.pop() ?? '').slice(-MAX_LINE_LENGTH);
+    const hasCtrlD = chunk.includes(CTRL_D);
+    const parts = `${partialLine}${new TextDecoder().decode(chunk)}`
+      .replaceAll(BRACKETED_PASTE_MARKERS, '')
+      .split(/[\r\n]+/);
+    partialLine = (parts.pop() ?? '').slice(-MAX_LINE_LENGTH);
     lines.push(...parts.map((line) => line.trim()).filter((line) => line !== ''));
-    if (ended) lines.push(null);
+    if (hasCtrlD) lines.push(null);
     wake?.();
   };
   return {
-    async next(patience, signal) {
+    async next(timeoutMs, signal) {
       if (!stdin.listeners('data').includes(collect)) {
         stdin.on('data', collect);
         stdin.resume();
@@ -41,7 +43,7 @@ export function createPasteReader(stdin: NodeJS.ReadStream): PasteReader {
             wake = undefined;
             resolve();
           };
-          const timer = setTimeout(done, patience);
+          const timer = setTimeout(done, timeoutMs);
           signal.addEventListener('abort', done);
           wake = done;
         });
@@ -50,7 +52,7 @@ export function createPasteReader(stdin: NodeJS.ReadStream): PasteReader {
     },
     stop() {
       stdin.off('data', collect);
-      rest = '';
+      partialLine = '';
     },
   };
 }

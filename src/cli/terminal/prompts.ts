@@ -5,7 +5,7 @@ import { PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { createPasteReader, type PasteReader } from './paste-reader.ts';
-import { resolveUserEnteredPath, type ShellVariables } from './shell-path.ts';
+import { resolveUserEnteredPath, type ShellVariables } from './expand-path.ts';
 import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
 import {
   createSecretRecogniser,
@@ -39,10 +39,10 @@ const NO_SUCH_FILE = 'That file does not exist. Type its path again, or drag the
 export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams): Prompts {
   const interactive = stdin.isTTY && stderr.isTTY;
   if (interactive) ignoreClosedTerminalErrors(stdin);
-  const hush = createEchoSuppressor(stdin);
-  const hidden = createSecretRecogniser();
-  let pasting: PasteReader | undefined;
-  let patience = 0;
+  const echoSuppressor = createEchoSuppressor(stdin);
+  const hiddenAnswers = createSecretRecogniser();
+  let pasteReader: PasteReader | undefined;
+  let timeoutMs = 0;
 
   async function ask(question: Question, options: PromptOptions = {}): Promise<unknown> {
     options.signal?.throwIfAborted();
@@ -52,23 +52,25 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       });
     }
     const { default: inquirer } = await import('inquirer');
-    const late = patience > 0 ? AbortSignal.timeout(patience) : undefined;
-    const left = watchForInputClose(stdin);
-    const ends = [signal, late, left.signal, options.signal].filter((one) => one !== undefined);
-    const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(ends) });
+    const timeoutSignal = timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : undefined;
+    const closeWatcher = watchForInputClose(stdin);
+    const abortSignals = [signal, timeoutSignal, closeWatcher.signal, options.signal].filter(
+      (one) => one !== undefined,
+    );
+    const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(abortSignals) });
     if (options.signal !== undefined) eraseOnAbort(prompt, question.type, options.signal);
     const message = wrapPromptMessage(question.message, stderr.columns);
-    pasting?.stop();
-    hush.pause();
-    left.begin();
+    pasteReader?.stop();
+    echoSuppressor.pause();
+    closeWatcher.begin();
     try {
       const answers: Record<string, unknown> = await prompt({ ...question, message, name: 'answer' } as never);
       return answers['answer'];
     } catch (error) {
       const name = error instanceof Error ? error.name : '';
       if (name === 'AbortPromptError' && !signal.aborted) options.signal?.throwIfAborted();
-      if (name === 'AbortPromptError' && late?.aborted === true && !signal.aborted) {
-        throw new QuorateError('deadline-passed', `the prompt timed out after ${formatTimeout(patience)}`, {
+      if (name === 'AbortPromptError' && timeoutSignal?.aborted === true && !signal.aborted) {
+        throw new QuorateError('deadline-passed', `the prompt timed out after ${formatTimeout(timeoutMs)}`, {
           hint: 'Continue when the participants are present. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
         });
       }
@@ -77,25 +79,26 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       }
       throw new QuorateError('bug', `the prompt failed: ${name}`);
     } finally {
-      left.stop();
-      hush.resume();
+      closeWatcher.stop();
+      echoSuppressor.resume();
     }
   }
 
   /** Builds a question that echoes its input, masking possible secrets. `final` formats the submitted answer. */
-  function visible(
+  function buildVisibleQuestion(
     message: string,
     expected: ExpectedPromptInput,
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const known = createSafePrefixMeasure(expected, env);
-    const done = final ?? (expected === 'words' ? String : (text: string) => maskInput(text, known));
-    let doubted: string | undefined;
-    const doubt = (text: string): string | undefined => {
-      const why = checkPromptAnswerForSecret(text, hidden);
-      if (why !== undefined || !looksLikePassword(text) || text === doubted) return why;
-      doubted = text;
+    const measureSafePrefix = createSafePrefixMeasure(expected, env);
+    const formatAnswer =
+      final ?? (expected === 'words' ? String : (text: string) => maskInput(text, measureSafePrefix));
+    let warnedText: string | undefined;
+    const checkForSecret = (text: string): string | undefined => {
+      const reason = checkPromptAnswerForSecret(text, hiddenAnswers);
+      if (reason !== undefined || !looksLikePassword(text) || text === warnedText) return reason;
+      warnedText = text;
       return 'That looks like a password. If it is not, enter it again.';
     };
     return {
@@ -103,36 +106,36 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       message,
       // Clear rejected input, so that the user need not delete it character by character.
       ...(expected === 'words' || 'path' in expected ? { theme: { validationFailureMode: 'clear' } } : {}),
-      validate: (text: string) => (expected === 'words' ? doubt(text) : undefined) ?? check(text),
+      validate: (text: string) => (expected === 'words' ? checkForSecret(text) : undefined) ?? check(text),
       transformer: (text: string, { isFinal }: { readonly isFinal: boolean }) =>
-        isFinal ? styleText('cyan', done(text)) : maskInput(text, known),
+        isFinal ? styleText('cyan', formatAnswer(text)) : maskInput(text, measureSafePrefix),
     };
   }
 
   return {
     interactive,
-    async pasted(patience) {
+    async pasted(timeoutMs) {
       if (interactive) {
-        hush.set(true);
-        pasting ??= createPasteReader(stdin);
-        const line = await pasting.next(patience, signal);
+        echoSuppressor.set(true);
+        pasteReader ??= createPasteReader(stdin);
+        const line = await pasteReader.next(timeoutMs, signal);
         if (line !== undefined || !signal.aborted) return line;
       } else {
-        await sleep(patience, undefined, { signal }).catch(() => undefined);
+        await sleep(timeoutMs, undefined, { signal }).catch(() => undefined);
       }
       if (signal.aborted) throw new QuorateError('cancelled', 'cancelled while waiting');
       return undefined;
     },
     patience: (milliseconds) => {
-      patience = milliseconds;
+      timeoutMs = milliseconds;
     },
     quiet: (on) => {
-      if (interactive) hush.set(on);
+      if (interactive) echoSuppressor.set(on);
     },
     secret: async (message, options) => {
       // toggleMask would let Ctrl-T show the secret. The mask reveals only the length, which all participants know.
       const answer = await ask({ type: 'password', message, toggleMask: false, mask: '*' }, options);
-      hidden.add(String(answer));
+      hiddenAnswers.add(String(answer));
       return Secret.fromText(String(answer));
     },
     text: async (message, options = {}) => {
@@ -140,7 +143,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const folder = typeof expects === 'object' && 'path' in expects ? expects.path : undefined;
       const findPath = (text: string): string | undefined =>
         folder === undefined ? undefined : resolveUserEnteredPath(text, folder, env);
-      const question = visible(message, expects, (text) => {
+      const question = buildVisibleQuestion(message, expects, (text) => {
         const path = findPath(text);
         // The caller handles a share that was pasted instead of its file name.
         if (folder !== undefined && path === undefined && text.trim() !== '' && !mayContainSecret(text))
@@ -155,7 +158,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const check = (text: string): true | string =>
         YES_OR_NO.some((one) => one.startsWith(text.trim().toLowerCase())) || 'Answer yes or no.';
       const isYes = (text: string): boolean => /^\s*y/i.test(text);
-      const question = visible(`${message} (y/N)`, { answers: YES_OR_NO }, check, (text) =>
+      const question = buildVisibleQuestion(`${message} (y/N)`, { answers: YES_OR_NO }, check, (text) =>
         isYes(text) ? 'Yes' : 'No',
       );
       return isYes(String(await ask(question, options)));
@@ -168,11 +171,12 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     typed: async (message, expected, options) => {
       const check = (text: string): true | string =>
         text === expected || text === '' || `Type exactly: ${expected} (leave empty to cancel)`;
-      await ask(visible(`${message} Type ${expected} to continue:`, { answers: [expected] }, check), options).then(
-        (answer) => {
-          if (answer !== expected) throw new QuorateError('cancelled', 'not confirmed; nothing was done');
-        },
-      );
+      await ask(
+        buildVisibleQuestion(`${message} Type ${expected} to continue:`, { answers: [expected] }, check),
+        options,
+      ).then((answer) => {
+        if (answer !== expected) throw new QuorateError('cancelled', 'not confirmed; nothing was done');
+      });
     },
   };
 }
@@ -200,8 +204,9 @@ function ignoreClosedTerminalErrors(stdin: NodeJS.ReadStream): void {
   const emit = stdin.emit.bind(stdin) as (event: string | symbol, ...args: unknown[]) => boolean;
   stdin.emit = (event: string | symbol, ...args: unknown[]) => {
     const [error] = args;
-    const isGone = event === 'error' && error instanceof Error && 'syscall' in error && error.syscall === 'setRawMode';
-    return isGone || emit(event, ...args);
+    const isTerminalClosed =
+      event === 'error' && error instanceof Error && 'syscall' in error && error.syscall === 'setRawMode';
+    return isTerminalClosed || emit(event, ...args);
   };
 }
 
@@ -217,31 +222,31 @@ interface InputCloseWatcher {
  * 14.2.5), and the process would exit as if it had succeeded.
  */
 function watchForInputClose(stdin: NodeJS.ReadStream): InputCloseWatcher {
-  const left = new AbortController();
-  let back = false;
+  const controller = new AbortController();
+  let wasContinued = false;
   // readline also pauses when the command is continued after Ctrl-Z, and does not resume by itself.
-  const continued = (): void => {
-    back = true;
+  const onContinue = (): void => {
+    wasContinued = true;
   };
-  const paused = (): void => {
-    if (back) stdin.resume();
-    else ended();
-    back = false;
+  const onPause = (): void => {
+    if (wasContinued) stdin.resume();
+    else onEnd();
+    wasContinued = false;
   };
-  const ended = (): void => {
+  const onEnd = (): void => {
     setImmediate(() => {
-      left.abort();
+      controller.abort();
     });
   };
   return {
-    signal: left.signal,
+    signal: controller.signal,
     begin() {
-      stdin.on('pause', paused).on('end', ended);
-      process.on('SIGCONT', continued);
+      stdin.on('pause', onPause).on('end', onEnd);
+      process.on('SIGCONT', onContinue);
     },
     stop() {
-      stdin.off('pause', paused).off('end', ended);
-      process.off('SIGCONT', continued);
+      stdin.off('pause', onPause).off('end', onEnd);
+      process.off('SIGCONT', onContinue);
     },
   };
 }
@@ -265,34 +270,34 @@ const CTRL_C = 3;
  * any exit except SIGKILL.
  */
 function createEchoSuppressor(stdin: NodeJS.ReadStream): EchoSuppressor {
-  let wanted = false;
-  const drop = (typed: Uint8Array): void => {
+  let isEnabled = false;
+  const discardInput = (typed: Uint8Array): void => {
     // In raw mode, the terminal does not turn Ctrl-C into a signal.
     if (typed.includes(CTRL_C)) process.kill(process.pid, 'SIGINT');
   };
   const resume = (): void => {
-    if (!wanted || stdin.listeners('data').includes(drop)) return;
+    if (!isEnabled || stdin.listeners('data').includes(discardInput)) return;
     stdin.setRawMode(true);
-    stdin.on('data', drop);
+    stdin.on('data', discardInput);
     stdin.resume();
     // Reading must not keep the process alive.
     stdin.unref();
   };
   const pause = (): void => {
-    if (!wanted) return;
-    stdin.off('data', drop);
+    if (!isEnabled) return;
+    stdin.off('data', discardInput);
     stdin.pause();
     stdin.ref();
   };
   return {
     set: (on) => {
-      if (on === wanted) return;
+      if (on === isEnabled) return;
       if (on) {
-        wanted = true;
+        isEnabled = true;
         resume();
       } else {
         pause();
-        wanted = false;
+        isEnabled = false;
         stdin.setRawMode(false);
       }
     },

@@ -38,9 +38,9 @@ export function createSecretOutput(
     async write(secret) {
       refuseTerminal();
       const copy = secret.expose((bytes) => {
-        const own = Buffer.allocUnsafeSlow(bytes.length);
-        own.set(bytes);
-        return own;
+        const buffer = Buffer.allocUnsafeSlow(bytes.length);
+        buffer.set(bytes);
+        return buffer;
       });
       try {
         await writeAll(descriptor, copy);

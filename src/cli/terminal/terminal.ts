@@ -67,9 +67,9 @@ export interface Prompts {
   typed(question: string, expected: string, options?: PromptOptions): Promise<void>;
   /**
    * Returns the next line pasted while other work is in progress, without echoing it. Returns undefined without a
-   * terminal or if no line arrives within `patience` milliseconds, and null after Ctrl-D.
+   * terminal or if no line arrives within `timeoutMs` milliseconds, and null after Ctrl-D.
    */
-  pasted(patience: number): Promise<string | undefined | null>;
+  pasted(timeoutMs: number): Promise<string | undefined | null>;
   /** Sets the timeout after which a prompt throws `deadline-passed`. 0, the default, waits indefinitely. */
   patience(milliseconds: number): void;
   /**

@@ -9,30 +9,36 @@ const MAX_DIFF_CELLS = 250_000;
  * subsequence, so a moved line appears twice.
  */
 export function diffLines(before: string, after: string): readonly string[] {
-  const old = splitLines(before);
-  const fresh = splitLines(after);
-  if (old.length * fresh.length > MAX_DIFF_CELLS) return [...old.map(formatRemovedLine), ...fresh.map(formatAddedLine)];
-  const width = fresh.length + 1;
-  const longest = new Uint16Array((old.length + 1) * width);
-  const at = (row: number, column: number): number => longest[row * width + column] ?? 0;
-  for (let row = old.length - 1; row >= 0; row -= 1) {
-    for (let column = fresh.length - 1; column >= 0; column -= 1) {
-      longest[row * width + column] =
-        old[row] === fresh[column] ? at(row + 1, column + 1) + 1 : Math.max(at(row + 1, column), at(row, column + 1));
+  const oldLines = splitLines(before);
+  const newLines = splitLines(after);
+  if (oldLines.length * newLines.length > MAX_DIFF_CELLS)
+    return [...oldLines.map(formatRemovedLine), ...newLines.map(formatAddedLine)];
+  const width = newLines.length + 1;
+  const lcsLengths = new Uint16Array((oldLines.length + 1) * width);
+  const lcsAt = (row: number, column: number): number => lcsLengths[row * width + column] ?? 0;
+  for (let row = oldLines.length - 1; row >= 0; row -= 1) {
+    for (let column = newLines.length - 1; column >= 0; column -= 1) {
+      lcsLengths[row * width + column] =
+        oldLines[row] === newLines[column]
+          ? lcsAt(row + 1, column + 1) + 1
+          : Math.max(lcsAt(row + 1, column), lcsAt(row, column + 1));
     }
   }
   const lines: string[] = [];
   let row = 0;
   let column = 0;
-  while (row < old.length || column < fresh.length) {
-    if (row < old.length && column < fresh.length && old[row] === fresh[column]) {
+  while (row < oldLines.length || column < newLines.length) {
+    if (row < oldLines.length && column < newLines.length && oldLines[row] === newLines[column]) {
       row += 1;
       column += 1;
-    } else if (row < old.length && (column >= fresh.length || at(row + 1, column) >= at(row, column + 1))) {
-      lines.push(formatRemovedLine(old[row] ?? ''));
+    } else if (
+      row < oldLines.length &&
+      (column >= newLines.length || lcsAt(row + 1, column) >= lcsAt(row, column + 1))
+    ) {
+      lines.push(formatRemovedLine(oldLines[row] ?? ''));
       row += 1;
     } else {
-      lines.push(formatAddedLine(fresh[column] ?? ''));
+      lines.push(formatAddedLine(newLines[column] ?? ''));
       column += 1;
     }
   }

@@ -60,17 +60,17 @@ export function findHclBlocks(
   name: string,
   depth: number,
 ): { readonly labels: readonly string[]; readonly body: HclObject; readonly line: number | undefined }[] {
-  const found: { labels: readonly string[]; body: HclObject; line: number | undefined }[] = [];
+  const blocks: { labels: readonly string[]; body: HclObject; line: number | undefined }[] = [];
   const walk = (value: HclValue, labels: readonly string[], line: number | undefined): void => {
     if (Array.isArray(value)) {
       for (const one of value as readonly HclValue[]) walk(one, labels, line);
     } else if (isHclObject(value)) {
-      if (labels.length === depth) found.push({ labels, body: value, line });
+      if (labels.length === depth) blocks.push({ labels, body: value, line });
       else for (const entry of value.entries) walk(entry.value, [...labels, ...entry.keys], entry.line ?? line);
     }
   };
   for (const { keys, value, line } of root.entries) if (keys[0] === name) walk(value, keys.slice(1), line);
-  return found;
+  return blocks;
 }
 
 export function isHclObject(value: HclValue): value is HclObject {
@@ -80,7 +80,7 @@ export function isHclObject(value: HclValue): value is HclObject {
 class Parser {
   readonly #text: string;
   readonly #file: string;
-  #at = 0;
+  #offset = 0;
 
   constructor(text: string, file: string) {
     this.#text = text;
@@ -89,7 +89,7 @@ class Parser {
 
   document(): HclObject {
     const entries = this.#entries(0);
-    if (this.#at < this.#text.length) this.#fail('unexpected text');
+    if (this.#offset < this.#text.length) this.#fail('unexpected text');
     return { entries };
   }
 
@@ -97,25 +97,25 @@ class Parser {
     if (depth > MAX_NESTING_DEPTH) this.#fail('nested too deeply');
     const entries: HclEntry[] = [];
     for (;;) {
-      this.#space();
-      const next = this.#text[this.#at];
+      this.#skipWhitespace();
+      const next = this.#text[this.#offset];
       if (next === undefined || next === '}') return entries;
       entries.push(this.#entry(depth));
-      this.#space();
-      if (this.#text[this.#at] === ',') this.#at += 1;
+      this.#skipWhitespace();
+      if (this.#text[this.#offset] === ',') this.#offset += 1;
     }
   }
 
   #entry(depth: number): HclEntry {
-    const line = this.#place().line;
+    const line = this.#position().line;
     const keys: string[] = [];
     for (;;) {
-      this.#space();
-      const next = this.#text[this.#at];
+      this.#skipWhitespace();
+      const next = this.#text[this.#offset];
       if (next === '=' && keys.length === 1) {
-        this.#at += 1;
-        this.#space();
-        const octal = /^[+-]?0\d/.test(this.#text.slice(this.#at, this.#at + 3));
+        this.#offset += 1;
+        this.#skipWhitespace();
+        const octal = /^[+-]?0\d/.test(this.#text.slice(this.#offset, this.#offset + 3));
         return { keys, value: this.#value(depth), line, ...(octal ? { octal } : {}) };
       }
       if (next === '{' && keys.length > 0) return { keys, value: this.#object(depth), line };
@@ -124,16 +124,16 @@ class Parser {
   }
 
   #object(depth: number): HclObject {
-    this.#at += 1;
+    this.#offset += 1;
     const entries = this.#entries(depth + 1);
-    if (this.#text[this.#at] !== '}') this.#fail('a closing } is missing');
-    this.#at += 1;
+    if (this.#text[this.#offset] !== '}') this.#fail('a closing } is missing');
+    this.#offset += 1;
     return { entries };
   }
 
   #value(depth: number): HclValue {
-    this.#space();
-    const next = this.#text[this.#at];
+    this.#skipWhitespace();
+    const next = this.#text[this.#offset];
     if (next === '"') return this.#string();
     if (next === '{') return this.#object(depth);
     if (next === '[') return this.#list(depth + 1);
@@ -150,23 +150,23 @@ class Parser {
     if (digits === '') return Number(text);
     const value = BigInt(digits.replace(/^0(?=\d)/, '0o')) * (sign === '-' ? -1n : 1n);
     if (!isTooLarge(value)) return toNumberIfSafe(value);
-    this.#at -= text.length;
+    this.#offset -= text.length;
     return this.#fail(INT64_OVERFLOW_MESSAGE);
   }
 
   #list(depth: number): readonly HclValue[] {
     if (depth > MAX_NESTING_DEPTH) this.#fail('nested too deeply');
-    this.#at += 1;
+    this.#offset += 1;
     const values: HclValue[] = [];
     for (;;) {
-      this.#space();
-      if (this.#text[this.#at] === ']') break;
+      this.#skipWhitespace();
+      if (this.#text[this.#offset] === ']') break;
       values.push(this.#value(depth));
-      this.#space();
-      if (this.#text[this.#at] === ',') this.#at += 1;
-      else if (this.#text[this.#at] !== ']') this.#fail('a comma or a closing ] is missing');
+      this.#skipWhitespace();
+      if (this.#text[this.#offset] === ',') this.#offset += 1;
+      else if (this.#text[this.#offset] !== ']') this.#fail('a comma or a closing ] is missing');
     }
-    this.#at += 1;
+    this.#offset += 1;
     return values;
   }
 
@@ -174,83 +174,84 @@ class Parser {
     let text = '';
     /** Nesting depth of ${ }, inside which a quote does not end the string. */
     let braces = 0;
-    for (this.#at += 1; ; this.#at += 1) {
-      const next = this.#text[this.#at];
+    for (this.#offset += 1; ; this.#offset += 1) {
+      const next = this.#text[this.#offset];
       if (next === undefined || (next === '\n' && braces === 0)) this.#fail('a closing quote is missing');
       if (next === '"' && braces === 0) break;
       if (next === '\\' && braces === 0) {
-        this.#at += 1;
+        this.#offset += 1;
         text += this.#escape();
         continue;
       }
-      if (next === '$' && this.#text[this.#at + 1] === '{') {
+      if (next === '$' && this.#text[this.#offset + 1] === '{') {
         braces += 1;
         text += '${';
-        this.#at += 1;
+        this.#offset += 1;
         continue;
       }
       if (braces > 0 && next === '{') braces += 1;
       if (braces > 0 && next === '}') braces -= 1;
       text += next;
     }
-    this.#at += 1;
+    this.#offset += 1;
     return text;
   }
 
   /** Decodes an escape sequence and leaves the cursor on its last character. */
   #escape(): string {
-    const simple = ESCAPES[this.#text[this.#at] ?? ''];
+    const simple = ESCAPES[this.#text[this.#offset] ?? ''];
     if (simple !== undefined) return simple;
-    ESCAPE_CODE.lastIndex = this.#at;
+    ESCAPE_CODE.lastIndex = this.#offset;
     const match = ESCAPE_CODE.exec(this.#text);
     if (match === null) return this.#fail('unknown escape sequence');
-    const [whole, short, long, hexadecimal, octal] = match;
+    const [matched, short, long, hexadecimal, octal] = match;
     const code = octal === undefined ? parseInt(short ?? long ?? hexadecimal ?? '', 16) : parseInt(octal, 8);
     if (code > 0x10_ffff) this.#fail('the escape sequence is not a valid Unicode character');
-    this.#at += whole.length - 1;
+    this.#offset += matched.length - 1;
     return String.fromCodePoint(code);
   }
 
   #heredoc(): string {
-    HEREDOC.lastIndex = this.#at;
+    HEREDOC.lastIndex = this.#offset;
     const match = HEREDOC.exec(this.#text);
     if (match === null) return this.#fail('invalid heredoc: expected <<NAME and a line break');
-    const [whole, dash, name = ''] = match;
-    const from = this.#at + whole.length;
+    const [matched, dash, name = ''] = match;
+    const from = this.#offset + matched.length;
     const lines = this.#text.slice(from).split('\n');
     const end = lines.findIndex((line) => line.trim() === name);
     if (end < 0) return this.#fail('unterminated heredoc');
-    this.#at = from + lines.slice(0, end).reduce((sum, line) => sum + line.length + 1, 0) + (lines[end] ?? '').length;
+    this.#offset =
+      from + lines.slice(0, end).reduce((sum, line) => sum + line.length + 1, 0) + (lines[end] ?? '').length;
     const body = lines.slice(0, end).map((line) => line.replace(/\r$/, ''));
     const indents = body.filter((line) => line.trim() !== '').map((line) => /^[ \t]*/.exec(line)?.[0].length ?? 0);
     const indent = dash === '-' && indents.length > 0 ? Math.min(...indents) : 0;
     return body.map((line) => `${line.slice(indent)}\n`).join('');
   }
 
-  #space(): void {
-    SPACE.lastIndex = this.#at;
-    this.#at += SPACE.exec(this.#text)?.[0].length ?? 0;
-    if (/^[\s\u{feff}]$/u.test(this.#text[this.#at] ?? ''))
+  #skipWhitespace(): void {
+    SPACE.lastIndex = this.#offset;
+    this.#offset += SPACE.exec(this.#text)?.[0].length ?? 0;
+    if (/^[\s\u{feff}]$/u.test(this.#text[this.#offset] ?? ''))
       this.#fail('the server does not accept this whitespace character');
   }
 
   #match(pattern: RegExp): string | undefined {
-    pattern.lastIndex = this.#at;
-    const found = pattern.exec(this.#text)?.[0];
-    this.#at += found?.length ?? 0;
-    return found;
+    pattern.lastIndex = this.#offset;
+    const matched = pattern.exec(this.#text)?.[0];
+    this.#offset += matched?.length ?? 0;
+    return matched;
   }
 
-  #place(): { readonly line: number; readonly column: number } {
-    const before = this.#text.slice(0, this.#at);
-    return { line: before.split('\n').length, column: this.#at - before.lastIndexOf('\n') };
+  #position(): { readonly line: number; readonly column: number } {
+    const before = this.#text.slice(0, this.#offset);
+    return { line: before.split('\n').length, column: this.#offset - before.lastIndexOf('\n') };
   }
 
   #fail(message: string): never {
     throw createDocumentError(
       this.#file,
-      `${describeLookalikeCharacter(this.#text, this.#at)}${message}`,
-      this.#place(),
+      `${describeLookalikeCharacter(this.#text, this.#offset)}${message}`,
+      this.#position(),
     );
   }
 }
@@ -266,10 +267,10 @@ function toNumberIfSafe(value: bigint): number | bigint {
 function createDocumentError(
   file: string,
   message: string,
-  place?: { readonly line: number; readonly column: number },
+  position?: { readonly line: number; readonly column: number },
 ): QuorateError {
-  const at = place === undefined ? '' : `:${place.line}:${place.column}`;
-  return new QuorateError('document-invalid', `${file}${at}: ${message}`, { faults: [{ message, ...place }] });
+  const location = position === undefined ? '' : `:${position.line}:${position.column}`;
+  return new QuorateError('document-invalid', `${file}${location}: ${message}`, { faults: [{ message, ...position }] });
 }
 
 function parseJson(text: string, file: string): HclObject {

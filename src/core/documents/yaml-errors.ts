@@ -41,9 +41,9 @@ export function describeSchemaIssue(issue: SchemaIssue): string {
   const subject = typeof last === 'string' ? `${quoteKeyForMessage(last)}: ` : '';
   const isStandard = issue.message.startsWith('Invalid ') && issue.message.endsWith(`eceived ${issue.received}`);
   if (!isStandard) return `${subject}${issue.message}`;
-  const words =
+  const description =
     EXPECTED_TYPE_MESSAGES[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
-  return `${subject}${words}${suggestTypeFix(issue)}`;
+  return `${subject}${description}${suggestTypeFix(issue)}`;
 }
 
 /** Suggests a fix for a value that was probably meant as another type. */
@@ -58,8 +58,10 @@ function suggestTypeFix({ type, input }: SchemaIssue): string {
 
 /** Explains why a key that looks right is unknown: it contains a lookalike or invisible character. */
 function describeNonAsciiCharacter(key: string): string {
-  const [letter] = /[^\x20-\x7e]/u.exec(key) ?? [];
-  return letter === undefined ? '' : `: it contains the non-ASCII character ${describeCharacter(letter)}; retype it`;
+  const [character] = /[^\x20-\x7e]/u.exec(key) ?? [];
+  return character === undefined
+    ? ''
+    : `: it contains the non-ASCII character ${describeCharacter(character)}; retype it`;
 }
 
 /** Quotes a key for a message. Hides keys that start like a token or contain a long run that may be a secret. */
@@ -135,32 +137,32 @@ const BAD_KEY_SEPARATOR = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
  */
 export function explainLookalikeCharacterErrors(
   text: string,
-  faults: readonly DocumentIssue[],
+  issues: readonly DocumentIssue[],
 ): readonly DocumentIssue[] {
   const lines = text.split(/\r\n|\n|\r/);
   const causes = new Map<number, DocumentIssue | undefined>();
-  for (const { line = 1 } of faults) {
+  for (const { line = 1 } of issues) {
     if (!causes.has(line))
       causes.set(line, findLookalikeError((lines[line - 1] ?? '').slice(0, MAX_SCANNED_LINE_LENGTH), line));
   }
   return [
     ...[...causes.values()].filter((cause) => cause !== undefined),
-    ...faults.filter(({ line = 1 }) => causes.get(line) === undefined),
+    ...issues.filter(({ line = 1 }) => causes.get(line) === undefined),
   ];
 }
 
 function findLookalikeError(text: string, line: number): DocumentIssue | undefined {
   for (const { pattern, message } of LOOKALIKE_RULES) {
-    const found = pattern.exec(text);
-    const character = found?.[1];
-    if (found === null || character === undefined) continue;
+    const match = pattern.exec(text);
+    const character = match?.[1];
+    if (match === null || character === undefined) continue;
     return {
       message: `${describeCharacter(character)} ${message}`,
       line,
-      column: found.index + found[0].lastIndexOf(character) + 1,
+      column: match.index + match[0].lastIndexOf(character) + 1,
     };
   }
-  const sign = BAD_KEY_SEPARATOR.exec(text);
-  if (sign === null) return undefined;
-  return { message: 'separate a key from its value with a colon and a space', line, column: sign[0].length };
+  const separator = BAD_KEY_SEPARATOR.exec(text);
+  if (separator === null) return undefined;
+  return { message: 'separate a key from its value with a colon and a space', line, column: separator[0].length };
 }

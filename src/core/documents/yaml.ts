@@ -37,33 +37,33 @@ interface SourcePosition {
  * @throws QuorateError `document-invalid` with every error, in file order.
  */
 export function parseYamlDocument<S extends v.GenericSchema>(
-  given: string,
+  source: string,
   schema: S,
   options: { readonly file: string },
 ): v.InferOutput<S> {
   // The library does not recognise classic Mac line endings (CR).
-  const text = given.includes('\n') ? given : given.replaceAll('\r', '\n');
-  const faults: DocumentIssue[] = [];
-  const fault = (message: string, place?: SourcePosition): void => {
-    faults.push(place === undefined ? { message } : { message, line: place.line, column: place.column });
+  const text = source.includes('\n') ? source : source.replaceAll('\r', '\n');
+  const issues: DocumentIssue[] = [];
+  const report = (message: string, place?: SourcePosition): void => {
+    issues.push(place === undefined ? { message } : { message, line: place.line, column: place.column });
   };
   if (text.length > MAX_DOCUMENT_BYTES || Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
-    fault(`larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`);
-    throw createDocumentError(options.file, faults);
+    report(`larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`);
+    throw createDocumentError(options.file, issues);
   }
-  reportDeceptiveCharacters(text, fault);
+  reportDeceptiveCharacters(text, report);
   const fence = /^\s*(?=```)/.exec(text)?.[0];
   if (fence !== undefined)
-    fault('remove the Markdown code fence lines (```)', { line: fence.split('\n').length, column: 1 });
-  if (faults.length > 0) throw createDocumentError(options.file, faults);
+    report('remove the Markdown code fence lines (```)', { line: fence.split('\n').length, column: 1 });
+  if (issues.length > 0) throw createDocumentError(options.file, issues);
 
   const lines = new LineCounter();
   const document = tryParseDocument(text, lines);
   if (document === undefined) {
-    fault('nested too deeply');
-    throw createDocumentError(options.file, faults);
+    report('nested too deeply');
+    throw createDocumentError(options.file, issues);
   }
-  const placeAt = (offset: number | undefined): SourcePosition | undefined => {
+  const positionAt = (offset: number | undefined): SourcePosition | undefined => {
     if (offset === undefined) return undefined;
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(line, 1), column: Math.max(col, 1) };
@@ -72,21 +72,21 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   // The text after a tab is misparsed, so other errors would be misleading.
   const tabs = errors.filter(({ code }) => code === 'TAB_AS_INDENT');
   for (const error of tabs.length > 0 ? tabs : errors)
-    fault(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
-  if (tabs.length > 0) throw createDocumentError(options.file, faults);
+    report(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', positionAt(error.pos[0]));
+  if (tabs.length > 0) throw createDocumentError(options.file, issues);
   const { directives } = document;
   if (directives.yaml.explicit === true || Object.keys(directives.tags).length > 1)
-    fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
-  const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
-  inspectNode(document.contents, 0, place, fault);
+    report('YAML directives (%) are not allowed', { line: 1, column: 1 });
+  const place = (node: unknown): SourcePosition | undefined => positionAt(isNode(node) ? node.range?.[0] : undefined);
+  inspectNode(document.contents, 0, place, report);
   // A document with syntax errors cannot be validated against the schema.
-  if (faults.length > 0) throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, faults));
+  if (issues.length > 0) throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, issues));
 
-  const checked = validateSchema(schema, document.toJS({ maxAliasCount: 0 }));
-  if (checked.issues === undefined) return checked.output;
-  for (const issue of checked.issues)
-    fault(describeSchemaIssue(issue), place(findIssueNode(document.contents, issue)) ?? { line: 1, column: 1 });
-  throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, faults));
+  const validation = validateSchema(schema, document.toJS({ maxAliasCount: 0 }));
+  if (validation.issues === undefined) return validation.output;
+  for (const issue of validation.issues)
+    report(describeSchemaIssue(issue), place(findIssueNode(document.contents, issue)) ?? { line: 1, column: 1 });
+  throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, issues));
 }
 
 /**
@@ -133,14 +133,14 @@ function tryParseDocument(text: string, lineCounter: LineCounter): Document.Pars
   }
 }
 
-function reportDeceptiveCharacters(text: string, fault: (message: string, place: SourcePosition) => void): void {
+function reportDeceptiveCharacters(text: string, report: (message: string, position: SourcePosition) => void): void {
   if (!DECEPTIVE_CHARACTER.test(text)) return;
   let reported = 0;
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
     const match = DECEPTIVE_CHARACTER.exec(line);
     if (match === null || reported >= MAX_ERRORS) continue;
     reported += 1;
-    fault(`the invisible character ${describeCharacter(match[0])} is not allowed`, {
+    report(`the invisible character ${describeCharacter(match[0])} is not allowed`, {
       line: index + 1,
       column: match.index + 1,
     });
@@ -151,27 +151,27 @@ function reportDeceptiveCharacters(text: string, fault: (message: string, place:
 function inspectNode(
   node: unknown,
   depth: number,
-  place: (node: unknown) => SourcePosition | undefined,
-  fault: (message: string, place?: SourcePosition) => void,
+  locate: (node: unknown) => SourcePosition | undefined,
+  report: (message: string, locate?: SourcePosition) => void,
 ): void {
   if (depth > MAX_DEPTH) {
-    fault('nested too deeply', place(node));
+    report('nested too deeply', locate(node));
     return;
   }
   if (isAlias(node)) {
-    fault('YAML aliases (*) are not allowed: repeat the value', place(node));
+    report('YAML aliases (*) are not allowed: repeat the value', locate(node));
     return;
   }
   if (!isNode(node)) return;
-  if (node.anchor !== undefined) fault('YAML anchors (&) are not allowed', place(node));
-  if (node.tag !== undefined) fault('YAML tags (!) are not allowed', place(node));
+  if (node.anchor !== undefined) report('YAML anchors (&) are not allowed', locate(node));
+  if (node.tag !== undefined) report('YAML tags (!) are not allowed', locate(node));
   if (isScalar(node)) {
-    inspectScalar(node.value, node.source, place(node), fault);
+    inspectScalar(node.value, node.source, locate(node), report);
   } else if (isSeq(node)) {
-    for (const item of node.items) inspectNode(item, depth + 1, place, fault);
+    for (const item of node.items) inspectNode(item, depth + 1, locate, report);
   } else if (isMap(node)) {
     const seen = new Map<string, number | undefined>();
-    for (const pair of node.items) inspectPair(pair, seen, depth, place, fault);
+    for (const pair of node.items) inspectPair(pair, seen, depth, locate, report);
   }
 }
 
@@ -180,36 +180,36 @@ function inspectPair(
   /** The line of each key. */
   seen: Map<string, number | undefined>,
   depth: number,
-  place: (node: unknown) => SourcePosition | undefined,
-  fault: (message: string, place?: SourcePosition) => void,
+  locate: (node: unknown) => SourcePosition | undefined,
+  report: (message: string, locate?: SourcePosition) => void,
 ): void {
-  const at = place(pair.key) ?? place(pair.value);
+  const position = locate(pair.key) ?? locate(pair.value);
   if (!isScalar(pair.key) || typeof pair.key.value !== 'string') {
-    fault('a key must be text; put it in quotes', at);
+    report('a key must be text; put it in quotes', position);
   } else {
     const key = pair.key.value;
-    if (key === '<<') fault('YAML merge keys (<<) are not allowed', at);
-    else if (key === '__proto__' || key === '') fault('this key is not allowed', at);
+    if (key === '<<') report('YAML merge keys (<<) are not allowed', position);
+    else if (key === '__proto__' || key === '') report('this key is not allowed', position);
     else if (seen.has(key))
-      fault(`${quoteKeyForMessage(key)} is set twice, first on line ${String(seen.get(key))}`, at);
-    seen.set(key, at?.line);
-    inspectNode(pair.key, depth + 1, place, fault);
+      report(`${quoteKeyForMessage(key)} is set twice, first on line ${String(seen.get(key))}`, position);
+    seen.set(key, position?.line);
+    inspectNode(pair.key, depth + 1, locate, report);
   }
-  inspectNode(pair.value, depth + 1, place, fault);
+  inspectNode(pair.value, depth + 1, locate, report);
 }
 
 function inspectScalar(
   value: unknown,
   source: string | undefined,
   at: SourcePosition | undefined,
-  fault: (message: string, place?: SourcePosition) => void,
+  report: (message: string, position?: SourcePosition) => void,
 ): void {
   if (typeof value === 'string' && DECEPTIVE_CHARACTER.test(value))
-    fault('escaped control characters are not allowed', at);
+    report('escaped control characters are not allowed', at);
   if (typeof value !== 'number') return;
-  if (!PLAIN_NUMBER.test(source ?? '')) fault(describeInvalidNumber(source ?? ''), at);
+  if (!PLAIN_NUMBER.test(source ?? '')) report(describeInvalidNumber(source ?? ''), at);
   else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)
-    fault('this number is too large; put it in quotes if it is text', at);
+    report('this number is too large; put it in quotes if it is text', at);
 }
 
 /**
@@ -220,20 +220,20 @@ function validateSchema<S extends v.GenericSchema>(
   schema: S,
   value: unknown,
 ): { readonly output: v.InferOutput<S>; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] } {
-  const unknown: SchemaIssue[] = [];
+  const unknownKeyIssues: SchemaIssue[] = [];
   let result = v.safeParse(schema, value);
-  while (!result.success && unknown.length < MAX_ERRORS) {
+  while (!result.success && unknownKeyIssues.length < MAX_ERRORS) {
     const extra = result.issues.filter(isUnknownKey);
     if (extra.length === 0) break;
     for (const issue of extra) {
       const last = issue.path?.at(-1);
       if (last === undefined || !Reflect.deleteProperty(last.input as object, last.key as string)) continue;
-      unknown.push(issue);
+      unknownKeyIssues.push(issue);
     }
     result = v.safeParse(schema, value);
   }
-  if (result.success && unknown.length === 0) return { output: result.output };
-  return { issues: [...unknown, ...(result.issues ?? []).filter((issue) => !isUnknownKey(issue))] };
+  if (result.success && unknownKeyIssues.length === 0) return { output: result.output };
+  return { issues: [...unknownKeyIssues, ...(result.issues ?? []).filter((issue) => !isUnknownKey(issue))] };
 }
 
 /** Returns the node that an issue refers to: the key itself if it is unknown, its map if it is missing. */
@@ -254,14 +254,14 @@ function findIssueNode(contents: unknown, issue: SchemaIssue): unknown {
   return node;
 }
 
-function createDocumentError(file: string, faults: readonly DocumentIssue[]): QuorateError {
-  const sorted = faults
+function createDocumentError(file: string, issues: readonly DocumentIssue[]): QuorateError {
+  const sorted = issues
     .toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0))
     .slice(0, MAX_ERRORS);
   const [first] = sorted;
   const message =
     sorted.length === 1 && first !== undefined
       ? `${file}${first.line === undefined ? '' : `:${first.line}:${first.column ?? 1}`}: ${first.message}`
-      : `${file} has ${faults.length} errors`;
+      : `${file} has ${issues.length} errors`;
   return new QuorateError('document-invalid', message, { faults: sorted });
 }

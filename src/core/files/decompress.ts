@@ -44,14 +44,14 @@ export async function* decompress(source: AsyncIterable<Buffer>): AsyncGenerator
       start = Buffer.concat([start, next.value]);
     }
     const format = detectFormat(start);
-    const all = async function* (): AsyncGenerator<Buffer> {
+    const allChunks = async function* (): AsyncGenerator<Buffer> {
       yield start;
       // A decoder reads ahead, so it needs copies.
       for await (const chunk of { [Symbol.asyncIterator]: () => chunks })
         yield format === undefined ? chunk : Buffer.from(chunk);
     };
-    if (format === undefined) yield* all();
-    else yield* format === 'gzip' ? gunzip(all()) : runDecoder(format, all());
+    if (format === undefined) yield* allChunks();
+    else yield* format === 'gzip' ? gunzip(allChunks()) : runDecoder(format, allChunks());
     return undefined;
   } finally {
     await chunks.return?.();
@@ -67,13 +67,13 @@ async function* gunzip(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
       yield chunk;
     }
   };
-  const fed = pipeline(Readable.from(counting()), decoder).catch(() => undefined);
+  const piping = pipeline(Readable.from(counting()), decoder).catch(() => undefined);
   try {
     yield* decoder as AsyncIterable<Buffer>;
   } catch (error) {
     throw String((error as NodeJS.ErrnoException).code).startsWith('Z_') ? new CorruptArchiveError() : error;
   }
-  await fed;
+  await piping;
   // Node stops without an error at a zero byte after an archive, and ignores any data that follows.
   if (decoder.bytesWritten < inputBytes) throw new CorruptArchiveError();
 }
@@ -83,7 +83,7 @@ const decoderEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env['PATH']
 
 async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const child = spawn(program, ['-dc'], { env: decoderEnvironment(), stdio: 'pipe' });
-  const ended = new Promise<Error | number | null>((resolve) => child.once('error', resolve).once('close', resolve));
+  const exited = new Promise<Error | number | null>((resolve) => child.once('error', resolve).once('close', resolve));
   pipeline(Readable.from(source), child.stdin).catch(() => undefined);
   // bzip2 skips data after an archive with a warning, and exits with 0.
   const warned = new Promise<boolean>((resolve) => {
@@ -97,7 +97,7 @@ async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): Asyn
   });
   try {
     yield* child.stdout as AsyncIterable<Buffer>;
-    const result = await ended;
+    const result = await exited;
     if (result instanceof Error) {
       throw new QuorateError('program-missing', `the file is compressed with ${program}, which is not installed`, {
         hint: `Install ${program}, or decompress the file first.`,

@@ -41,7 +41,7 @@ export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
   const content = INVALID_PATH_CODES.includes(code) ? detectFileContentGivenAsPath(path) : undefined;
-  if (content !== undefined) return createFileContentGivenAsPathError(content);
+  if (content !== undefined) return createContentAsPathError(content);
   switch (code) {
     case 'ENOENT':
     case 'ENOTDIR':
@@ -65,19 +65,19 @@ export function toFileError(path: string, error: unknown): QuorateError {
  */
 export function assertPathIsNotFileContent(path: string): void {
   const content = detectFileContentGivenAsPath(path);
-  if (content !== undefined && !existsSync(path)) throw createFileContentGivenAsPathError(content);
+  if (content !== undefined && !existsSync(path)) throw createContentAsPathError(content);
 }
 
 /**
  * Creates the error for file content passed in place of a path.
  * @param content a description of the kind of content.
- * @param place the variable or option, if known.
+ * @param source the variable or option, if known.
  */
-export function createFileContentGivenAsPathError(content: string, place?: string): QuorateError {
+export function createContentAsPathError(content: string, source?: string): QuorateError {
   const message =
-    place === undefined
+    source === undefined
       ? `expected a file path, but got ${content} (not shown)`
-      : `${place} contains ${content} (not shown), not a file path`;
+      : `${source} contains ${content} (not shown), not a file path`;
   return new QuorateError('file-missing', message, {
     hint: "Save it to a file that only you can read, and pass that file's path.",
   });

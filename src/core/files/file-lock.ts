@@ -23,19 +23,19 @@ export async function withFileLock<T>(
   { patience, busy }: { readonly patience: number; readonly busy: () => QuorateError },
   work: () => Promise<T>,
 ): Promise<T> {
-  const own = `${lock}.${process.pid}.${readProcess('self')?.startTime ?? UNKNOWN_START}.${randomBytes(6).toString('hex')}`;
+  const lockFile = `${lock}.${process.pid}.${readProcess('self')?.startTime ?? UNKNOWN_START}.${randomBytes(6).toString('hex')}`;
   const scope = `${getBootAndPidNamespaceId()}\n`;
-  const until = performance.now() + patience;
+  const deadline = performance.now() + patience;
   for (;;) {
-    await promises.writeFile(own, scope, { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
-      throw toFileError(own, error);
+    await promises.writeFile(lockFile, scope, { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
+      throw toFileError(lockFile, error);
     });
     try {
-      if (!(await isHeldByAnother(lock, own))) return await work();
+      if (!(await isHeldByAnother(lock, lockFile))) return await work();
     } finally {
-      await promises.unlink(own).catch(() => undefined);
+      await promises.unlink(lockFile).catch(() => undefined);
     }
-    if (performance.now() >= until) throw busy();
+    if (performance.now() >= deadline) throw busy();
     await pause(Math.ceil(Math.random() * MAX_RETRY_DELAY_MS));
   }
 }
@@ -51,23 +51,23 @@ export async function readLockState(lock: string): Promise<'free' | 'held' | 'cu
   let cutOff: boolean | undefined;
   for (const name of names.filter((one) => one.startsWith(`${basename(lock)}.`))) {
     const [pid = '', start = ''] = name.slice(basename(lock).length + 1).split('.');
-    const isHere = (await promises.readFile(join(folder, name), 'utf8').catch(() => undefined)) === scope;
-    if (isHere && isAlive(Number(pid), start)) return 'held';
-    cutOff = isHere && cutOff !== false;
+    const isSameScope = (await promises.readFile(join(folder, name), 'utf8').catch(() => undefined)) === scope;
+    if (isSameScope && isAlive(Number(pid), start)) return 'held';
+    cutOff = isSameScope && cutOff !== false;
   }
   return cutOff === true ? 'cut off' : 'free';
 }
 
-async function isHeldByAnother(lock: string, own: string): Promise<boolean> {
+async function isHeldByAnother(lock: string, lockFile: string): Promise<boolean> {
   const folder = dirname(lock);
-  let found = false;
+  let isHeld = false;
   for (const name of await promises.readdir(folder)) {
-    if (!name.startsWith(`${basename(lock)}.`) || name === basename(own)) continue;
+    if (!name.startsWith(`${basename(lock)}.`) || name === basename(lockFile)) continue;
     const [pid = '', start = ''] = name.slice(basename(lock).length + 1).split('.');
-    if (isAlive(Number(pid), start)) found = true;
+    if (isAlive(Number(pid), start)) isHeld = true;
     else await promises.unlink(join(folder, name)).catch(() => undefined);
   }
-  return found;
+  return isHeld;
 }
 
 /** Reports whether the process is running and its PID has not been reused. */
@@ -77,7 +77,7 @@ function isAlive(pid: number, start: string): boolean {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false;
   }
-  const now = readProcess(pid)?.startTime;
+  const currentStart = readProcess(pid)?.startTime;
   // Other users' processes may be hidden.
-  return now === undefined || start === UNKNOWN_START || String(now) === start;
+  return currentStart === undefined || start === UNKNOWN_START || String(currentStart) === start;
 }

@@ -12,7 +12,7 @@ import {
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
-import { openPipeHandlesByPath, readDescriptor } from './read-file-descriptor.ts';
+import { pipeHandlesByPath, readDescriptor } from './read-file-descriptor.ts';
 import { toFileError, isFileSystemError } from './file-errors.ts';
 import { Secret } from '../secret.ts';
 import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text-encoding.ts';
@@ -87,10 +87,10 @@ export async function replaceFile(path: string, data: string | Uint8Array): Prom
 
 /** Replaces a user-maintained file, preserving its mode and any symbolic link to it. */
 export async function rewriteFile(file: string, text: string): Promise<void> {
-  const real = await promises.realpath(file);
-  const { mode } = await promises.stat(real);
-  await replaceFile(real, text);
-  await promises.chmod(real, mode & 0o777);
+  const realPath = await promises.realpath(file);
+  const { mode } = await promises.stat(realPath);
+  await replaceFile(realPath, text);
+  await promises.chmod(realPath, mode & 0o777);
 }
 
 /**
@@ -212,7 +212,7 @@ function isSystemdCredential(path: string): boolean {
  * Reads a secret from an open file descriptor (a pipe, standard input) until end of file.
  * @throws QuorateError `terminal-refused` for a terminal, which would echo the secret; `file-invalid`.
  */
-export async function readSecretDescriptor(
+export async function readSecretFromFd(
   descriptor: number,
   { limit = MAX_SECRET_BYTES, form = 'text' }: SecretReadOptions = {},
 ): Promise<Secret> {
@@ -246,21 +246,21 @@ export async function readSecretDescriptor(
 async function readCheckedFile(path: string, limit: number, check: (stat: Stats) => void): Promise<Uint8Array> {
   // Regular files are read synchronously, which is much faster. Pipes are not, because waiting would block the process.
   try {
-    const found = statSync(path);
+    const stats = statSync(path);
     // Kernel-generated files report a size of 0.
-    if (found.isFile() && found.size > 0) return readRegularFileSync(path, limit, check);
+    if (stats.isFile() && stats.size > 0) return readRegularFileSync(path, limit, check);
   } catch (error) {
     throw toFileError(path, error);
   }
   const handle =
-    openPipeHandlesByPath.get(path) ??
+    pipeHandlesByPath.get(path) ??
     (await promises.open(path, 'r').catch((error: unknown) => {
       throw toFileError(path, error);
     }));
   try {
     const stat = await handle.stat();
     check(stat);
-    openPipeHandlesByPath.delete(path);
+    pipeHandlesByPath.delete(path);
     if (stat.isDirectory()) throw new QuorateError('file-invalid', `${path} is a folder, not a file`);
     const buffer = Buffer.allocUnsafeSlow(limit + 1);
     let length = 0;
@@ -272,7 +272,7 @@ async function readCheckedFile(path: string, limit: number, check: (stat: Stats)
     return copyAndWipe(buffer, length, path, limit);
   } finally {
     // A pipe that `check` rejected stays open: its content may still be read as an encrypted message.
-    if (!openPipeHandlesByPath.has(path)) await handle.close();
+    if (!pipeHandlesByPath.has(path)) await handle.close();
   }
 }
 

@@ -10,8 +10,8 @@ import { toFileError } from './file-errors.ts';
  */
 export async function ensurePrivateFolder(path: string): Promise<void> {
   if (await isFolder(path)) return;
-  const above = dirname(path);
-  if (above !== path) await ensurePrivateFolder(above);
+  const parent = dirname(path);
+  if (parent !== path) await ensurePrivateFolder(parent);
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {

@@ -7,7 +7,7 @@ const PIPE_POLL_INTERVAL_MS = 25;
 const firstBytes = new Map<number, Buffer>();
 
 /** The pipes that `waitForPipe` has opened, by path. A pipe cannot be opened again once its writer has exited. */
-export const openPipeHandlesByPath = new Map<string, FileHandle>();
+export const pipeHandlesByPath = new Map<string, FileHandle>();
 
 /** Reads into `buffer` at `offset`, waiting for a slow writer. Returns the number of bytes read, 0 at end of file. */
 export async function readDescriptor(descriptor: number, buffer: Buffer, offset: number): Promise<number> {
@@ -46,9 +46,9 @@ export async function waitForInput(descriptor: number): Promise<void> {
 /** Like `waitForInput`, if `path` is a pipe such as a FIFO or a shell's `<(command)`. */
 export async function waitForPipe(path: string): Promise<void> {
   try {
-    if (openPipeHandlesByPath.has(path) || !statSync(path).isFIFO()) return;
+    if (pipeHandlesByPath.has(path) || !statSync(path).isFIFO()) return;
     const handle = await promises.open(path, 'r');
-    openPipeHandlesByPath.set(path, handle);
+    pipeHandlesByPath.set(path, handle);
     await waitForInput(handle.fd);
   } catch {
     // The command reports a file that cannot be read.

@@ -35,17 +35,17 @@ export function findArmouredBlocks(text: string): readonly ArmouredBlock[] {
     if (kind === undefined) continue;
     const end = lines.indexOf(`-----END PGP ${kind}-----`, start);
     if (end < 0) continue;
-    const inside = lines.slice(start + 1, end).filter((one) => one !== '' && !HEADER.test(one));
-    const body = inside.filter((one) => !CHECKSUM.test(one)).map((one) => one.replaceAll(/\s+/g, ''));
-    blocks.push({ kind, text: [line, '', ...inside, lines[end], ''].join('\n'), body: body.join('') });
+    const payloadLines = lines.slice(start + 1, end).filter((one) => one !== '' && !HEADER.test(one));
+    const body = payloadLines.filter((one) => !CHECKSUM.test(one)).map((one) => one.replaceAll(/\s+/g, ''));
+    blocks.push({ kind, text: [line, '', ...payloadLines, lines[end], ''].join('\n'), body: body.join('') });
   }
   return blocks;
 }
 
 /** Decodes base64 (standard or URL-safe, padded or not) or hexadecimal. Returns undefined if the text is neither. */
 export function decodeBase64OrHex(text: string): Uint8Array | undefined {
-  const dense = text.replaceAll(/\s+/g, '');
-  if (/^(?:[0-9a-fA-F]{2})+$/.test(dense)) return Uint8Array.from(Buffer.from(dense, 'hex'));
-  const [, digits] = /^([A-Za-z0-9+/_-]+)={0,2}$/.exec(dense) ?? [];
-  return digits === undefined || digits.length % 4 === 1 ? undefined : Uint8Array.from(Buffer.from(dense, 'base64'));
+  const compact = text.replaceAll(/\s+/g, '');
+  if (/^(?:[0-9a-fA-F]{2})+$/.test(compact)) return Uint8Array.from(Buffer.from(compact, 'hex'));
+  const [, digits] = /^([A-Za-z0-9+/_-]+)={0,2}$/.exec(compact) ?? [];
+  return digits === undefined || digits.length % 4 === 1 ? undefined : Uint8Array.from(Buffer.from(compact, 'base64'));
 }

@@ -119,9 +119,9 @@ export async function exportSshKeyFromPgpKey(publicKey: Uint8Array): Promise<Ssh
 /** Reports whether a message names this key as a recipient. Returns false if the message cannot be parsed. */
 export async function isEncryptedTo(message: Uint8Array, publicKey: Uint8Array): Promise<boolean> {
   const key = await readPublicKey(publicKey);
-  const own = new Set(key.getKeyIDs().map((id) => id.toHex()));
+  const keyIds = new Set(key.getKeyIDs().map((id) => id.toHex()));
   const parsed = await parsePgpMessage(message).catch(() => undefined);
-  return parsed?.getEncryptionKeyIDs().some((id) => own.has(id.toHex())) ?? false;
+  return parsed?.getEncryptionKeyIDs().some((id) => keyIds.has(id.toHex())) ?? false;
 }
 
 /** @returns undefined for a wrong passphrase. @throws QuorateError `key-unusable`. */

@@ -19,10 +19,10 @@ export async function encryptWithPassphrase(plaintext: Uint8Array, passphrase: S
 
 /** See `OpenPgp.decryptWithPassphrase`. */
 export async function decryptWithPassphrase(message: Uint8Array, passphrase: Secret): Promise<Uint8Array | undefined> {
-  const opened: { readonly data: unknown } | undefined = await readMessage({ binaryMessage: message })
+  const decrypted: { readonly data: unknown } | undefined = await readMessage({ binaryMessage: message })
     .then((read) => decrypt({ message: read, passwords: [passphrase.exposeText()], format: 'binary' }))
     .catch(() => undefined);
-  return opened && asBytes(opened.data);
+  return decrypted && asBytes(decrypted.data);
 }
 
 function asBytes(data: unknown): Uint8Array {

@@ -62,14 +62,14 @@ async function checkPublicKey(input: Uint8Array, options: PgpKeyCheckOptions): P
 
 /** Reads the only public key in a file. @throws QuorateError `key-unusable`. */
 export async function readPublicKey(input: Uint8Array): Promise<Key> {
-  const notKey = new QuorateError('key-unusable', 'the file is not an OpenPGP public key', {
+  const notKeyError = new QuorateError('key-unusable', 'the file is not an OpenPGP public key', {
     hint: 'Export the public key with `gpg --armor --export FINGERPRINT`.',
   });
   const keys = await parsePgpKeys(input).catch((error: unknown) => {
-    throw error instanceof QuorateError ? error : notKey;
+    throw error instanceof QuorateError ? error : notKeyError;
   });
   const [key] = keys;
-  if (key === undefined) throw notKey;
+  if (key === undefined) throw notKeyError;
   if (keys.length > 1) throw createMultipleKeysError();
   if (key.isPrivate()) {
     throw new QuorateError('key-unusable', 'the file contains an OpenPGP secret key, not a public key', {
@@ -216,16 +216,17 @@ async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date)
   try {
     const key = await readKey({ binaryKey: binary });
     const message = await createMessage({ binary: new Uint8Array(33) });
-    const sealed: unknown = await encrypt({ message, encryptionKeys: key.toPublic(), format: 'binary', date });
-    if (key.getFingerprint().toUpperCase() === fingerprint && sealed instanceof Uint8Array && sealed.length > 0) return;
+    const ciphertext: unknown = await encrypt({ message, encryptionKeys: key.toPublic(), format: 'binary', date });
+    if (key.getFingerprint().toUpperCase() === fingerprint && ciphertext instanceof Uint8Array && ciphertext.length > 0)
+      return;
   } catch {
     // Every identifiable cause was checked earlier, so report a generic failure.
   }
   throw createUnusableKeyError('a test encryption failed');
 }
 
-function createUnusableKeyError(why: string): QuorateError {
-  return new QuorateError('key-unusable', `the key cannot be used: ${why}`, {
+function createUnusableKeyError(reason: string): QuorateError {
+  return new QuorateError('key-unusable', `the key cannot be used: ${reason}`, {
     hint: "Ask the key's owner to export a valid key that can encrypt. To create one: `gpg --quick-generate-key NAME future-default default 3y`.",
   });
 }

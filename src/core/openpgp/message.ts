@@ -48,14 +48,14 @@ export function isPgpMessage(input: Uint8Array): boolean {
 
 /** Extracts the only message from labelled text or JSON, where it may appear in two encodings. */
 function extractEmbeddedMessage(text: string): Uint8Array {
-  const found = new Map<string, Uint8Array>();
+  const messages = new Map<string, Uint8Array>();
   for (const [run] of text.matchAll(ENCODED_MESSAGE_PATTERN)) {
     const bytes = decodeBase64OrHex(run);
-    if (bytes !== undefined && isMessage(bytes)) found.set(Buffer.from(bytes).toString('hex'), bytes);
+    if (bytes !== undefined && isMessage(bytes)) messages.set(Buffer.from(bytes).toString('hex'), bytes);
   }
-  const [only, ...others] = found.values();
+  const [only, ...others] = messages.values();
   if (only === undefined) throw createUndecryptableError('the input is not an OpenPGP message');
-  if (others.length > 0) throw new MultipleMessagesError(found.size);
+  if (others.length > 0) throw new MultipleMessagesError(messages.size);
   return only;
 }
 

@@ -30,13 +30,13 @@ export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8A
 /** Decrypts with an unlocked key. The caller wipes the result. @throws QuorateError `share-undecryptable`. */
 export async function decryptPgpMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An all-zero key ID hides the recipient, so any key may match.
-  const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
-  if (!fits)
+  const isRecipient = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
+  if (!isRecipient)
     throw createUndecryptableError(
       'the message is encrypted to another key',
       'Use the encrypted share file that has your name in its file name.',
     );
-  const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
+  const decrypted: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
       throw createUndecryptableError(
         'this key does not decrypt the message',
@@ -44,7 +44,7 @@ export async function decryptPgpMessage(message: Message<Uint8Array>, key: Priva
       );
     },
   );
-  const { data } = opened;
+  const { data } = decrypted;
   if (!(data instanceof Uint8Array)) throw new QuorateError('bug', 'OpenPGP.js returned text instead of bytes');
   try {
     return new Secret(data);

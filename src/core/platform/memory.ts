@@ -24,7 +24,7 @@ export function isTmpfs(folder: string): boolean | undefined {
 export function listSwapDevices(): readonly string[] | undefined {
   if (IS_MACOS) return parseSwapUsage(runSystemTool('sysctl', ['-n', 'vm.swapusage']) ?? '');
   try {
-    return parseSwaps(readFileSync('/proc/swaps', 'utf8'));
+    return parseProcSwaps(readFileSync('/proc/swaps', 'utf8'));
   } catch {
     // A kernel that was built without swap has no such file.
     return hasProcfs() ? [] : undefined;
@@ -32,7 +32,7 @@ export function listSwapDevices(): readonly string[] | undefined {
 }
 
 /** Parses /proc/swaps (proc_swaps(5)), ignoring zram devices, which are in memory. */
-export function parseSwaps(text: string): string[] {
+export function parseProcSwaps(text: string): string[] {
   return text
     .split('\n')
     .slice(1)

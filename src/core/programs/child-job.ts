@@ -5,7 +5,7 @@ import { omitUndefined } from '../omit-undefined.ts';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
 import { OutputCapture } from './output-capture.ts';
-import type { OrphanGuard } from './kill-orphaned-child.ts';
+import type { ChildWatchdog } from './kill-orphaned-child.ts';
 import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
 export interface ChildJobOptions {
@@ -21,7 +21,7 @@ export interface ChildJobOptions {
   /** Open descriptors above 2 that it inherits under the same numbers. */
   readonly descriptors?: readonly number[];
   /** With a guard, the program also gets its own session if there is no terminal: see `ProcessGroup`. */
-  readonly guard?: OrphanGuard;
+  readonly guard?: ChildWatchdog;
 }
 
 /** A job's exit status, or the signal that terminated it. */
@@ -134,8 +134,8 @@ function createArgumentLimitError(program: string, env: ChildJobOptions['env']):
 export const toShellExitStatus = ({ status, signal }: ChildJobExit): number =>
   status ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 
-function createSpawnError(program: string, what: string, exit: number): QuorateError {
-  return new QuorateError('program-missing', `${program} ${what}`, {
+function createSpawnError(program: string, problem: string, exit: number): QuorateError {
+  return new QuorateError('program-missing', `${program} ${problem}`, {
     hint: 'After --, pass a program and its arguments, not a shell command line.',
     exit,
   });

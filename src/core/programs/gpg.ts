@@ -91,49 +91,49 @@ function parseStatusLines({ stderr }: SubprocessResult): readonly StatusLine[] {
 }
 
 function createDecryptionError(status: readonly StatusLine[]): QuorateError {
-  const has = (word: string): boolean => status.some(([first]) => first === word);
+  const hasStatus = (word: string): boolean => status.some(([first]) => first === word);
   const codes = status
     .filter(([word]) => word === 'ERROR' || word === 'FAILURE')
     .map((line) => Number(line.at(-1)) & 0xffff);
-  const is = (kind: keyof typeof GPG_ERROR): boolean =>
+  const hasErrorCode = (kind: keyof typeof GPG_ERROR): boolean =>
     codes.some((code) => (GPG_ERROR[kind] as readonly number[]).includes(code));
   const undecryptable = (message: string, hint: string): QuorateError =>
     new QuorateError('share-undecryptable', message, { hint });
 
-  if (is('cancelled')) return new QuorateError('cancelled', 'passphrase or PIN entry was cancelled');
-  if (is('badPassphrase'))
+  if (hasErrorCode('cancelled')) return new QuorateError('cancelled', 'passphrase or PIN entry was cancelled');
+  if (hasErrorCode('badPassphrase'))
     return undecryptable(
       'the passphrase or PIN was wrong',
       'A card locks after a few wrong PINs. Run `gpg --card-status` to see how many attempts are left.',
     );
-  if (is('noPinentry'))
+  if (hasErrorCode('noPinentry'))
     return undecryptable(
       'gpg could not ask for the passphrase',
       'Install a pinentry for this terminal, and set `GPG_TTY=$(tty)`.',
     );
-  if (is('card'))
+  if (hasErrorCode('card'))
     return undecryptable(
       'the smart card could not be used',
       'Insert the card, check that `gpg --card-status` shows it, and try again.',
     );
-  if (is('timeout')) return undecryptable('the passphrase prompt timed out', 'Try again.');
-  if (is('noAgent'))
+  if (hasErrorCode('timeout')) return undecryptable('the passphrase prompt timed out', 'Try again.');
+  if (hasErrorCode('noAgent'))
     return undecryptable(
       'gpg-agent could not be started',
       'Check that you own the GnuPG home folder and that its path is not too long.',
     );
-  if (is('noSecretKey') || has('NO_SECKEY'))
+  if (hasErrorCode('noSecretKey') || hasStatus('NO_SECKEY'))
     return undecryptable(
       'gpg does not have the secret key for this message',
       'Insert the smart card with the key, specify the GnuPG home that has the key, or use the encrypted share file that has your name in its file name.',
     );
-  if (has('DECRYPTION_OKAY'))
+  if (hasStatus('DECRYPTION_OKAY'))
     return undecryptable(
       'gpg decrypted the message, but found extra data after it',
       'Use the original encrypted file, as the ceremony wrote it.',
     );
   // DECRYPTION_INFO is printed once the session key is known, so the private key was correct.
-  if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
+  if (hasStatus('BADMDC') || hasStatus('DECRYPTION_INFO') || hasErrorCode('checksum'))
     return undecryptable(
       'the message is damaged, or was modified',
       'Use the original encrypted file, as the ceremony wrote it.',

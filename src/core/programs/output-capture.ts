@@ -12,11 +12,11 @@ export class OutputCapture {
 
   /** Appends a chunk. Returns false if it was truncated at the limit. */
   add(chunk: Buffer): boolean {
-    const room = this.#limit - this.#size;
-    const part = chunk.subarray(0, room);
+    const remaining = this.#limit - this.#size;
+    const part = chunk.subarray(0, remaining);
     this.#chunks.push(part);
     this.#size += part.length;
-    return chunk.length <= room;
+    return chunk.length <= remaining;
   }
 
   bytes(): Uint8Array {

@@ -38,7 +38,7 @@ export class ProcessGroup {
   readonly #isLeaderRunning: () => boolean;
   readonly #startTime: number;
   /** Start times by PID. A process stays a member after its parent has exited. */
-  #known = new Map<number, number>();
+  #memberStartTimes = new Map<number, number>();
 
   constructor(leader: number, isSession: boolean, isLeaderRunning: () => boolean) {
     this.#leader = leader;
@@ -65,17 +65,17 @@ export class ProcessGroup {
   }
 
   #members(): readonly ProcessEntry[] | undefined {
-    const all = listProcesses();
-    if (all === undefined) return undefined;
-    if (this.#isSession) return all.filter(({ session }) => session === this.#leader);
-    const self = all.find(({ pid }) => pid === process.pid);
-    const inSession = all.filter(({ session }) => session === self?.session);
+    const processes = listProcesses();
+    if (processes === undefined) return undefined;
+    if (this.#isSession) return processes.filter(({ session }) => session === this.#leader);
+    const self = processes.find(({ pid }) => pid === process.pid);
+    const inSession = processes.filter(({ session }) => session === self?.session);
     // As PID 1 of a container, quorate adopts orphans itself.
     const parents = new Set(inSession.map(({ pid }) => pid).filter((pid) => pid !== 1));
     const members = new Set(
       inSession.filter(
         ({ pid, parent, group, startTime }) =>
-          this.#known.get(pid) === startTime ||
+          this.#memberStartTimes.get(pid) === startTime ||
           (pid === this.#leader && this.#isLeaderRunning()) ||
           // An orphan in the group that the shell created for quorate. Other pipeline members started earlier.
           (group === process.pid && pid !== process.pid && startTime >= this.#startTime && !parents.has(parent)),
@@ -83,7 +83,7 @@ export class ProcessGroup {
     );
     const children = Map.groupBy(inSession, ({ parent }) => parent);
     for (const { pid } of members) for (const child of children.get(pid) ?? []) members.add(child);
-    this.#known = new Map([...members].map(({ pid, startTime }) => [pid, startTime]));
+    this.#memberStartTimes = new Map([...members].map(({ pid, startTime }) => [pid, startTime]));
     return [...members];
   }
 }

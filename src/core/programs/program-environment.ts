@@ -11,23 +11,23 @@ const DROPPED_VARIABLES = `${SAVED_VARIABLE_PREFIX}DROPPED`;
 /**
  * Builds the environment of a program that quorate runs for the user: quorate's own, plus the variables that the
  * launcher saved, minus Vault credentials.
- * @param spent the variables that quorate logged in with, which are also removed. If undefined, no credentials are
+ * @param loginVariables the variables that quorate logged in with, which are also removed. If undefined, no credentials are
  * removed.
  */
 export function buildProgramEnvironment(
   env: Readonly<Record<string, string | undefined>>,
-  spent: ReadonlySet<string> | undefined,
+  loginVariables: ReadonlySet<string> | undefined,
 ): Record<string, string> {
   const result: Record<string, string> = {};
   for (const entry of Buffer.from(env[DROPPED_VARIABLES] ?? '', 'base64')
     .toString()
     .split('\0')) {
-    const at = entry.indexOf('=');
-    if (at > 0) result[entry.slice(0, at)] = entry.slice(at + 1);
+    const separator = entry.indexOf('=');
+    if (separator > 0) result[entry.slice(0, separator)] = entry.slice(separator + 1);
   }
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || name.startsWith(SAVED_VARIABLE_PREFIX)) continue;
-    if (spent !== undefined && (spent.has(name) || CREDENTIAL_VARIABLES.test(name))) continue;
+    if (loginVariables !== undefined && (loginVariables.has(name) || CREDENTIAL_VARIABLES.test(name))) continue;
     result[name] = value;
   }
   for (const [name, value] of Object.entries(env)) {
@@ -46,10 +46,10 @@ export function listInheritedDescriptors(
   env: Readonly<Record<string, string | undefined>>,
   login = '',
 ): readonly number[] {
-  const own = [...login.matchAll(/\/fd\/(\d+)/g)].map(([, number]) => number);
+  const loginDescriptors = [...login.matchAll(/\/fd\/(\d+)/g)].map(([, number]) => number);
   return (env[DESCRIPTORS] ?? '')
     .split(' ')
-    .filter((word) => /^\d+$/.test(word) && !own.includes(word))
+    .filter((word) => /^\d+$/.test(word) && !loginDescriptors.includes(word))
     .map(Number);
 }
 
@@ -57,13 +57,13 @@ export function listInheritedDescriptors(
  * Calls `start` synchronously under the umask that quorate was started with. The launcher's stricter umask protects
  * quorate's files, and would otherwise also make the program's files private.
  */
-export function withCallerUmask<T>(env: Readonly<Record<string, string | undefined>>, start: () => T): T {
-  const kept = env[UMASK] ?? '';
-  if (!/^[0-7]{3,4}$/.test(kept)) return start();
-  const own = process.umask(Number.parseInt(kept, 8));
+export function withOriginalUmask<T>(env: Readonly<Record<string, string | undefined>>, start: () => T): T {
+  const savedUmask = env[UMASK] ?? '';
+  if (!/^[0-7]{3,4}$/.test(savedUmask)) return start();
+  const previousUmask = process.umask(Number.parseInt(savedUmask, 8));
   try {
     return start();
   } finally {
-    process.umask(own);
+    process.umask(previousUmask);
   }
 }

@@ -102,27 +102,27 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
   return new Promise<SubprocessResult>((resolve, reject) => {
     let failure: QuorateError | undefined;
     const child = spawnProgram(request, environment);
-    let killer: NodeJS.Timeout | undefined;
-    const end = (reason: QuorateError): void => {
+    let killTimer: NodeJS.Timeout | undefined;
+    const terminate = (reason: QuorateError): void => {
       if (failure !== undefined) return;
       failure = reason;
       child.kill('SIGTERM');
-      killer = setTimeout(() => child.kill('SIGKILL'), KILL_GRACE_MS);
+      killTimer = setTimeout(() => child.kill('SIGKILL'), KILL_GRACE_MS);
     };
     const timer =
       request.timeout === undefined
         ? undefined
         : setTimeout(() => {
-            end(createFailedError(name, `did not exit within ${request.timeout ?? 0} ms`, request.hint));
+            terminate(createFailedError(name, `did not exit within ${request.timeout ?? 0} ms`, request.hint));
           }, request.timeout);
     const abort = (): void => {
-      end(createCancelledError(name));
+      terminate(createCancelledError(name));
     };
     request.signal?.addEventListener('abort', abort, { once: true });
 
     const settle = (finish: () => void): void => {
       clearTimeout(timer);
-      clearTimeout(killer);
+      clearTimeout(killTimer);
       request.signal?.removeEventListener('abort', abort);
       input.fill(0);
       finish();
@@ -131,7 +131,7 @@ function run(request: SubprocessRequest, env: Environment): Promise<SubprocessRe
     };
 
     child.stdout?.on('data', (chunk: Buffer) => {
-      if (!output.add(chunk)) end(createFailedError(name, 'exceeded its output limit', request.hint));
+      if (!output.add(chunk)) terminate(createFailedError(name, 'exceeded its output limit', request.hint));
     });
     child.stderr?.on('data', (chunk: Buffer) => {
       errors.add(chunk);
@@ -183,13 +183,13 @@ function isAcceptedStatus(statuses: SubprocessRequest['statuses'], status: numbe
   return statuses === 'any' || (statuses ?? [0]).includes(status);
 }
 
-function buildChildEnvironment(env: Environment, named: Environment): Record<string, string> {
+function buildChildEnvironment(env: Environment, extra: Environment): Record<string, string> {
   const result: Record<string, string> = {};
   for (const name of INHERITED_VARIABLES) {
     const value = env[name];
     if (value !== undefined) result[name] = value;
   }
-  for (const [name, value] of Object.entries(named)) {
+  for (const [name, value] of Object.entries(extra)) {
     if (FORBIDDEN_VARIABLES.test(name))
       throw new QuorateError('bug', `the variable ${name} must not be passed to another program`);
     if (value !== undefined) result[name] = value;
@@ -200,9 +200,9 @@ function buildChildEnvironment(env: Environment, named: Environment): Record<str
 /** Copies the input, so that the caller can wipe it while the pipe is still draining. */
 function copyInput(stdin: SubprocessRequest['stdin']): Uint8Array {
   const copy = (bytes: Uint8Array): Uint8Array => {
-    const own = Buffer.allocUnsafeSlow(bytes.length);
-    own.set(bytes);
-    return own;
+    const buffer = Buffer.allocUnsafeSlow(bytes.length);
+    buffer.set(bytes);
+    return buffer;
   };
   if (stdin === undefined) return new Uint8Array(0);
   return stdin instanceof Secret ? stdin.expose(copy) : copy(stdin);
@@ -221,14 +221,14 @@ function createCancelledError(name: string): QuorateError {
   return new QuorateError('cancelled', `${name} was cancelled`);
 }
 
-function createFailedError(name: string, what: string, hint: string | undefined): QuorateError {
-  return new QuorateError('program-failed', `${name} ${what}`, omitUndefined({ hint }));
+function createFailedError(name: string, problem: string, hint: string | undefined): QuorateError {
+  return new QuorateError('program-failed', `${name} ${problem}`, omitUndefined({ hint }));
 }
 
 function createSpawnError(name: string, code: string | undefined, request: SubprocessRequest): QuorateError {
   // spawn also reports ENOENT for a missing working folder, and blames the program.
-  const place = request.cwd === undefined || code !== 'ENOENT' ? '' : `, or the folder ${request.cwd} is missing`;
-  const what = code === 'ENOENT' ? (isAbsolute(name) ? 'does not exist' : 'is not on PATH') : 'cannot be run';
+  const folderNote = request.cwd === undefined || code !== 'ENOENT' ? '' : `, or the folder ${request.cwd} is missing`;
+  const problem = code === 'ENOENT' ? (isAbsolute(name) ? 'does not exist' : 'is not on PATH') : 'cannot be run';
   const hint = request.hint ?? INSTALL_HINTS[name];
-  return new QuorateError('program-missing', `${name} ${what}${place}`, omitUndefined({ hint }));
+  return new QuorateError('program-missing', `${name} ${problem}${folderNote}`, omitUndefined({ hint }));
 }

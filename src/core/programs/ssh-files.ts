@@ -25,8 +25,8 @@ export function normaliseSshKeyList(text: string): string {
 /** Extracts the armoured signature, without mail quoting or Windows line endings. */
 export function normaliseSshSignature(text: string): string {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>\s]+/, '').trimEnd());
-  const [found] = SIGNATURE.exec(lines.join('\n')) ?? [];
-  return found === undefined ? text : `${found}\n`;
+  const [signature] = SIGNATURE.exec(lines.join('\n')) ?? [];
+  return signature === undefined ? text : `${signature}\n`;
 }
 
 /** Converts a public key in PuTTY's format (RFC 4716) to OpenSSH's one-line format. */
@@ -70,7 +70,7 @@ export async function withCleanedSshFile<T>(
 async function readCleanedText(path: string, clean: (text: string) => string): Promise<string | undefined> {
   // A pipe can be read only once.
   const isFile = await stat(path).then(
-    (found) => found.isFile(),
+    (stats) => stats.isFile(),
     () => false,
   );
   if (!isFile) return undefined;

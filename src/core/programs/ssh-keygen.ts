@@ -84,31 +84,29 @@ const CHECK_TIMEOUT_MS = 30_000;
 
 /** Creates an `SshKeygen` that runs ssh-keygen on normalised copies of its input files; see ssh-files.ts. */
 export function createSshKeygen(run: SubprocessRunner): SshKeygen {
-  const stock = createRawSshKeygen(run);
+  const raw = createRawSshKeygen(run);
   return {
-    sign: (request) => withCleanedSshFile(request.key, normaliseSshPublicKey, (key) => stock.sign({ ...request, key })),
+    sign: (request) => withCleanedSshFile(request.key, normaliseSshPublicKey, (key) => raw.sign({ ...request, key })),
     verify: (request) =>
       withCleanedSshFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
         withCleanedSshFile(request.signature, normaliseSshSignature, (signature) => {
           const clean = { ...request, allowedSigners, signature };
-          if (request.revokedKeys === undefined) return stock.verify(clean);
+          if (request.revokedKeys === undefined) return raw.verify(clean);
           return withCleanedSshFile(request.revokedKeys, normaliseSshKeyList, (revokedKeys) =>
-            stock.verify({ ...clean, revokedKeys }),
+            raw.verify({ ...clean, revokedKeys }),
           );
         }),
       ),
     check: (request) =>
-      withCleanedSshFile(request.signature, normaliseSshSignature, (signature) =>
-        stock.check({ ...request, signature }),
-      ),
+      withCleanedSshFile(request.signature, normaliseSshSignature, (signature) => raw.check({ ...request, signature })),
     findPrincipals: (request) =>
       withCleanedSshFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
         withCleanedSshFile(request.signature, normaliseSshSignature, (signature) =>
-          stock.findPrincipals({ ...request, allowedSigners, signature }),
+          raw.findPrincipals({ ...request, allowedSigners, signature }),
         ),
       ),
     fingerprint: (key, signal) =>
-      withCleanedSshFile(key, normaliseSshPublicKey, (clean) => stock.fingerprint(clean, signal)),
+      withCleanedSshFile(key, normaliseSshPublicKey, (clean) => raw.fingerprint(clean, signal)),
   };
 }
 
@@ -116,9 +114,9 @@ function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
   const check = (
     args: readonly string[],
     signal: AbortSignal | undefined,
-    more: Pick<SubprocessRequest, 'env' | 'stdin'> = {},
+    overrides: Pick<SubprocessRequest, 'env' | 'stdin'> = {},
   ): Promise<SubprocessResult> =>
-    run({ program: PROGRAM, args, statuses: 'any', timeout: CHECK_TIMEOUT_MS, signal, ...more });
+    run({ program: PROGRAM, args, statuses: 'any', timeout: CHECK_TIMEOUT_MS, signal, ...overrides });
   return {
     async sign({ key, namespace, bytes, signal }) {
       const { status, stdout } = await run({
@@ -130,12 +128,12 @@ function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
         signal,
       });
       if (status !== 0 || !new TextDecoder().decode(stdout).startsWith(SIGNATURE_HEADER)) {
-        const fault = await diagnoseSshPrivateKey(key);
+        const problem = await diagnoseSshPrivateKey(key);
         throw new QuorateError('key-unusable', `ssh-keygen could not sign with ${key}`, {
           hint:
-            fault === undefined
+            problem === undefined
               ? 'Use a private key file, or the public key file of a key that is loaded in ssh-agent (see ssh-add -l).'
-              : `OpenSSH cannot read the file: ${fault}. Save it as UTF-8 with Unix line endings and a final newline.`,
+              : `OpenSSH cannot read the file: ${problem}. Save it as UTF-8 with Unix line endings and a final newline.`,
         });
       }
       return stdout;
@@ -168,11 +166,11 @@ function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
 
     async fingerprint(key, signal) {
       const { status, stdout } = await check(['-l', '-E', 'sha256', '-f', key], signal);
-      const found = status === 0 ? FINGERPRINT.exec(new TextDecoder().decode(stdout))?.[0] : undefined;
-      if (found === undefined) {
+      const fingerprint = status === 0 ? FINGERPRINT.exec(new TextDecoder().decode(stdout))?.[0] : undefined;
+      if (fingerprint === undefined) {
         throw new QuorateError('key-unusable', `${key} is not an SSH key that ssh-keygen can read`);
       }
-      return found;
+      return fingerprint;
     },
   };
 }

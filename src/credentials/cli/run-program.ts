@@ -34,7 +34,7 @@ export interface ExecCredentialProviderContext extends CredentialProviderContext
   /** Aborted when the run is cancelled or over. */
   readonly signal: AbortSignal;
   /** Registers a cleanup to run after all credentials are revoked. */
-  readonly atEnd: (work: () => Promise<void>) => void;
+  readonly atEnd: (cleanUp: () => Promise<void>) => void;
 }
 
 interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
@@ -50,7 +50,7 @@ interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 
   readonly capture?: number;
   /** Runs after the program has exited, with its environment. */
   readonly afterExit?: (
-    ...run: [...Parameters<NonNullable<CredentialRunRequest['afterExit']>>, Record<string, string>]
+    ...providerContext: [...Parameters<NonNullable<CredentialRunRequest['afterExit']>>, Record<string, string>]
   ) => Promise<void>;
 }
 
@@ -92,7 +92,7 @@ export async function runProgram(
     cleanUps.push(() => login.close());
     let folder: Promise<PrivateFolder> | undefined;
     cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
-    const run: ExecCredentialProviderContext = {
+    const providerContext: ExecCredentialProviderContext = {
       login,
       folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
       idempotencyKey: options['idempotency-key'],
@@ -101,9 +101,9 @@ export async function runProgram(
       warn,
       say,
       signal: cancelling.signal,
-      atEnd: (work) => cleanUps.push(work),
+      atEnd: (cleanUp) => cleanUps.push(cleanUp),
     };
-    const providers = await Promise.all(request.providers.map(async (create) => create(run)));
+    const providers = await Promise.all(request.providers.map(async (create) => create(providerContext)));
     const mask =
       options.mask === true ? (await import('./mask-secrets.ts')).createGithubSecretMasker(context) : undefined;
     if (context.signal.aborted) cancelling.abort();
@@ -114,8 +114,8 @@ export async function runProgram(
       policy,
       async prepare(credentials) {
         // The variables that quorate logs in with are known only after the login.
-        const callers = await context.programEnvironment(options['keep-token'] === true);
-        const inherited = options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers;
+        const callerEnv = await context.programEnvironment(options['keep-token'] === true);
+        const inherited = options.pristine === true ? { PATH: callerEnv['PATH'] ?? '' } : callerEnv;
         env = buildChildProcessEnvironment(inherited, credentials, plain, (name) => {
           if (!ignored.has(name)) warn(`${name} in the env file is ignored, because it would override a credential`);
           ignored.add(name);
@@ -126,7 +126,7 @@ export async function runProgram(
         return (guard) => context.startJob({ ...job, guard });
       },
       mask: async (secrets) => mask?.(secrets),
-      afterExit: afterExit && ((job, end) => afterExit(job, end, env)),
+      afterExit: afterExit && ((job, exit) => afterExit(job, exit, env)),
       takeSignals: context.takeSignals,
       cancelling,
       killAfterMs: context.env['GITHUB_ACTIONS'] === 'true' ? GITHUB_KILL_AFTER_MS : undefined,
@@ -152,8 +152,8 @@ export async function runProgram(
 }
 
 /** Logs in for a run. All of its tokens share the cluster's connections, and `JobVaultLogin` revokes them. */
-async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobVaultLogin> {
-  const { peers, auth } = await context.cluster(choice);
+async function openLogin(context: CommandContext, selection: ClusterSelection): Promise<JobVaultLogin> {
+  const { peers, auth } = await context.cluster(selection);
   const options = { unchecked: true, lasting: true, refusals: new Map() };
   const logIn = (signal?: AbortSignal): ReturnType<CommandContext['atLeader']> =>
     context.atLeader(peers, (peer) => context.login(peer, auth, { ...options, signal }), signal);

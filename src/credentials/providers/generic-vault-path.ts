@@ -87,17 +87,17 @@ export function createVaultPathCredentialProvider(
   const { operation, path, parameters, selectors } = spec;
   const { session } = context.login;
   const { idempotencyKey } = context;
-  const deliver = createSecretFieldExporter(context.folder);
+  const exportFields = createSecretFieldExporter(context.folder);
   const select = (data: ResponseFields): SelectedSecretFields =>
     selectSecretFields(selectors, new Map(), () => toSecretFields(data));
   const method = operation === 'read' ? 'GET' : 'POST';
 
-  const readData = (reply: VaultResponse): ResponseFields => {
+  const readData = (response: VaultResponse): ResponseFields => {
     // Drop null fields, such as the session token of an IAM user.
-    const data = Object.fromEntries(Object.entries(getResponseData(reply)).filter(([, value]) => value !== null));
-    if (reply.status === 200 && Object.keys(data).length > 0) return data;
-    if (reply.status < 300) throw new QuorateError('server-response', `the response from ${path} contains no data`);
-    throw toResponseError('the server', `${method} ${path}`, reply, explainRefusal(spec, reply));
+    const data = Object.fromEntries(Object.entries(getResponseData(response)).filter(([, value]) => value !== null));
+    if (response.status === 200 && Object.keys(data).length > 0) return data;
+    if (response.status < 300) throw new QuorateError('server-response', `the response from ${path} contains no data`);
+    throw toResponseError('the server', `${method} ${path}`, response, explainRefusal(spec, response));
   };
   const reported = new Set<string>();
   const request = async (requester: VaultRequester, options: VaultRequestOptions): Promise<PathSecret> => {
@@ -132,16 +132,16 @@ export function createVaultPathCredentialProvider(
     context,
   );
 
-  const follow = (data: ResponseFields): Pick<JobCredential, 'check' | 'changesAt'> => {
+  const buildChangeCheck = (data: ResponseFields): Pick<JobCredential, 'check' | 'changesAt'> => {
     const isStaticRole = 'last_vault_rotation' in data;
     if (operation === 'write' || !(isStaticRole || spec.isWatched)) return {};
-    const steady = (fields: ResponseFields): SelectedSecretFields =>
+    const selectStableFields = (fields: ResponseFields): SelectedSecretFields =>
       select(isStaticRole ? { ...fields, [COUNTDOWN_FIELD]: 0 } : fields);
     return {
       changesAt: isStaticRole ? Date.now() + Number(data[COUNTDOWN_FIELD] ?? Infinity) * 1000 : undefined,
       async check(signal) {
-        const now = readData(await session.request('GET', path, undefined, { signal, query: parameters }));
-        if (isDeepStrictEqual(steady(now), steady(data))) return 'current';
+        const currentData = readData(await session.request('GET', path, undefined, { signal, query: parameters }));
+        if (isDeepStrictEqual(selectStableFields(currentData), selectStableFields(data))) return 'current';
         // A rotation invalidates the old password.
         return isStaticRole ? 'revoked' : 'changed';
       },
@@ -152,7 +152,7 @@ export function createVaultPathCredentialProvider(
     const active = await issue(options);
     const { lease, data } = active.secret;
     const describe = async () => {
-      const delivery = await deliver(select(data));
+      const delivery = await exportFields(select(data));
       const overriddenBy = delivery.variables.has('AWS_ACCESS_KEY_ID') ? AWS_SESSION_VARIABLES : [];
       return { kind: 'path', name: path, ...delivery, overriddenBy } as const;
     };
@@ -168,7 +168,7 @@ export function createVaultPathCredentialProvider(
     const { expiration } = operation === 'write' ? data : {};
     const lifetime = typeof expiration === 'number' ? computeLifetimeFromExpiry(expiration * 1000) : NO_EXPIRY;
     const revoke = (): Promise<RevocationResult> => Promise.resolve(describeUnleased(spec, lifetime.expiresAt));
-    return { ...(await describe()), lifetime, ...follow(data), revoke };
+    return { ...(await describe()), lifetime, ...buildChangeCheck(data), revoke };
   };
 }
 
@@ -189,21 +189,21 @@ function describeUnleased({ operation, path }: VaultPathCredentialSpec, expiresA
  * Rejects a response that contains a token, and revokes the token if the request created it.
  * @throws QuorateError `usage`.
  */
-async function assertNoToken(parent: VaultTokenSession, path: string, reply: VaultResponse): Promise<void> {
-  const auth = parseAuthResponse(reply.body);
+async function assertNoToken(parent: VaultTokenSession, path: string, response: VaultResponse): Promise<void> {
+  const auth = parseAuthResponse(response.body);
   if (auth === undefined) return;
   // A path such as renew-self returns the caller's token, which quorate must not revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
-  const isGone = isCreated && (await revokeUnusedIssuedToken(parent, auth));
-  const fate = isGone ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;
+  const isRevoked = isCreated && (await revokeUnusedIssuedToken(parent, auth));
+  const tokenStatus = isRevoked ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;
   throw new QuorateError('usage', `${path} returns a token instead of a secret`, {
-    hint: `${fate} To give the program a Vault token, use --transit or --keep-token.`,
+    hint: `${tokenStatus} To give the program a Vault token, use --transit or --keep-token.`,
   });
 }
 
-function explainRefusal({ operation, path }: VaultPathCredentialSpec, reply: VaultResponse): string {
-  if (reply.status === 403) return missingCapabilityHint(path, operation === 'read' ? 'read' : 'update');
-  if (isUnmountedPathResponse(reply)) {
+function explainRefusal({ operation, path }: VaultPathCredentialSpec, response: VaultResponse): string {
+  if (response.status === 403) return missingCapabilityHint(path, operation === 'read' ? 'read' : 'update');
+  if (isUnmountedPathResponse(response)) {
     return `No secrets engine is mounted at that path. List the mounts with ${getVaultCliName()} secrets list.`;
   }
   return `Check the role's name. ${getVaultCliName()} path-help ${path} shows the operations (--read or --write) and parameters.`;

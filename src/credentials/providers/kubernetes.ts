@@ -10,7 +10,7 @@ import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import { getRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, readEnvVarNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './secrets-engine-errors.ts';
 
 interface ServiceAccount {
@@ -40,7 +40,7 @@ export function createKubernetesCredentialProvider(
 ): CredentialProvider {
   const { session } = context.login;
   const name = `${spec.mount}/${spec.role}`;
-  const variable = readVariableNameSetting(spec, 'config') ?? 'KUBECONFIG';
+  const variable = readEnvVarNameSetting(spec, 'config') ?? 'KUBECONFIG';
   const issue = createLeaseIssuer<ServiceAccount>(
     {
       name,
@@ -57,9 +57,9 @@ export function createKubernetesCredentialProvider(
 
   return async (options) => {
     const ca = caFile === undefined ? undefined : await readCertificates(caFile);
-    const found = (cluster ??= await findCluster(session, spec, ca, options.signal));
+    const resolvedCluster = (cluster ??= await findCluster(session, spec, ca, options.signal));
     const folder = await context.folder();
-    const reserved = (path ??= folder.reserve('kubernetes'));
+    const reservedPath = (path ??= folder.reserve('kubernetes'));
     const active = await issue(options);
     const { account, token } = active.secret;
     return active.provide(
@@ -68,9 +68,9 @@ export function createKubernetesCredentialProvider(
         name,
         // Clients read a kubeconfig once.
         delivery: 'variables',
-        variables: new Map([[variable, join(reserved, 'config')]]),
+        variables: new Map([[variable, join(reservedPath, 'config')]]),
         secrets: [token],
-        install: () => folder.write(reserved, { config: renderKubeconfig(found, active.secret) }),
+        install: () => folder.write(reservedPath, { config: renderKubeconfig(resolvedCluster, active.secret) }),
       }),
       // The token of a pre-existing service account cannot be revoked.
       ({ isLast }) =>
@@ -89,16 +89,16 @@ async function findCluster(
   ca: string | undefined,
   signal: AbortSignal,
 ): Promise<Cluster> {
-  const given = getRoleSetting(spec, 'server');
-  if (given !== undefined) return assertHttps({ server: given, ca });
+  const configuredServer = getRoleSetting(spec, 'server');
+  if (configuredServer !== undefined) return assertHttps({ server: configuredServer, ca });
   const path = `${spec.mount}/config`;
-  const reply = await session.request('GET', path, undefined, { signal });
-  const { kubernetes_host: server, kubernetes_ca_cert: engineCa } = getResponseData(reply);
+  const response = await session.request('GET', path, undefined, { signal });
+  const { kubernetes_host: server, kubernetes_ca_cert: engineCa } = getResponseData(response);
   if (typeof server === 'string' && server !== '') {
     return assertHttps({ server, ca: ca ?? (typeof engineCa === 'string' && engineCa !== '' ? engineCa : undefined) });
   }
-  if (reply.status >= 500 || (reply.status === 404 && reply.errors.length > 0))
-    throw secretsEngineError(spec, `GET ${path}`, reply);
+  if (response.status >= 500 || (response.status === 404 && response.errors.length > 0))
+    throw secretsEngineError(spec, `GET ${path}`, response);
   throw new QuorateError('usage', `cannot determine the Kubernetes API server address for ${spec.mount}`, {
     hint: `Specify the address: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or allow the token to read it: path "${path}" { capabilities = ["read"] }`,
   });
@@ -152,11 +152,11 @@ async function requestAccount(
 function renderKubeconfig({ server, ca }: Cluster, { account, token }: ServiceAccount): string {
   const name = 'quorate';
   const [namespace] = account.split('/');
-  const trust = ca === undefined ? {} : { 'certificate-authority-data': Buffer.from(ca).toString('base64') };
+  const caSettings = ca === undefined ? {} : { 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   return `${JSON.stringify({
     'apiVersion': 'v1',
     'kind': 'Config',
-    'clusters': [{ name, cluster: { server, ...trust } }],
+    'clusters': [{ name, cluster: { server, ...caSettings } }],
     'users': [{ name, user: { token } }],
     'contexts': [{ name, context: { cluster: name, user: name, namespace } }],
     'current-context': name,

@@ -35,19 +35,21 @@ export function createKvSecretProvider(
   context: CredentialProviderContext,
 ): CredentialProvider {
   const reader = new KvReader(context.login.session);
-  const deliver = createSecretFieldExporter(context.folder);
-  const identify = ({ path, version = 0 }: SecretFieldSelector): string => `${version}:${path}`;
+  const exportFields = createSecretFieldExporter(context.folder);
+  const cacheKey = ({ path, version = 0 }: SecretFieldSelector): string => `${version}:${path}`;
   const references = [...templates.values()].flat().filter((part) => typeof part !== 'string');
   // Each secret is read once, so that all its fields come from the same version.
-  const secrets = [...new Map([...references, ...selectors].map((one) => [identify(one), one])).values()];
+  const secrets = [
+    ...new Map([...references, ...selectors].map((selector) => [cacheKey(selector), selector])).values(),
+  ];
 
   const readAll = async (options: VaultRequestOptions): Promise<SelectedSecretFields> => {
-    const read = async (one: SecretFieldSelector): Promise<[string, SecretFields]> => [
-      identify(one),
-      await reader.read(one, options),
+    const read = async (selector: SecretFieldSelector): Promise<[string, SecretFields]> => [
+      cacheKey(selector),
+      await reader.read(selector, options),
     ];
-    const found = new Map(await mapConcurrent(secrets, MAX_CONCURRENT_READS, read));
-    return selectSecretFields(selectors, templates, (one) => found.get(identify(one)) ?? new Map());
+    const fieldsByKey = new Map(await mapConcurrent(secrets, MAX_CONCURRENT_READS, read));
+    return selectSecretFields(selectors, templates, (selector) => fieldsByKey.get(cacheKey(selector)) ?? new Map());
   };
 
   return async ({ signal, timeout }) => {
@@ -55,10 +57,11 @@ export function createKvSecretProvider(
     return {
       kind: 'kv',
       name: [...new Set(secrets.map(({ path }) => path))].join(', '),
-      ...(await deliver(selection)),
+      ...(await exportFields(selection)),
       lifetime: NO_EXPIRY,
       ...(isWatched && {
-        check: async (stop) => (isDeepStrictEqual(await readAll({ signal: stop }), selection) ? 'current' : 'changed'),
+        check: async (checkSignal) =>
+          isDeepStrictEqual(await readAll({ signal: checkSignal }), selection) ? 'current' : 'changed',
       }),
       revoke: () => Promise.resolve(NOTHING_TO_REVOKE),
     };
@@ -68,7 +71,7 @@ export function createKvSecretProvider(
 /** Reads KV version 1 and 2 secrets, addressed as in `vault kv get`. */
 class KvReader {
   readonly #session: VaultRequester;
-  readonly #stores = new Map<string, KvMount>();
+  readonly #mounts = new Map<string, KvMount>();
   /** Paths that turned out to include the API's `data/` segment. */
   readonly #apiPaths = new Set<string>();
 
@@ -78,7 +81,7 @@ class KvReader {
 
   /** @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a version of a KV version 1 secret. */
   async read({ path, version }: SecretFieldSelector, options: VaultRequestOptions): Promise<SecretFields> {
-    const { mount, isVersioned } = await this.#findStore(path, options);
+    const { mount, isVersioned } = await this.#findMount(path, options);
     if (!isVersioned && version !== undefined) {
       throw new QuorateError('usage', `cannot select a version of ${path}: ${mount} is a KV version 1 engine`);
     }
@@ -87,31 +90,31 @@ class KvReader {
       this.#session.request('GET', apiPath, undefined, { ...options, ...query });
     const rest = path.slice(mount.length + 1);
     let apiPath = !isVersioned || this.#apiPaths.has(path) ? path : `${mount}/data/${rest}`;
-    let reply = await get(apiPath);
+    let response = await get(apiPath);
     // vault-action, envconsul and consul-template take the API's path.
-    if (apiPath !== path && rest.startsWith('data/') && [403, 404].includes(reply.status)) {
-      [apiPath, reply] = [path, await get(path)];
-      if (reply.status === 200) this.#apiPaths.add(path);
+    if (apiPath !== path && rest.startsWith('data/') && [403, 404].includes(response.status)) {
+      [apiPath, response] = [path, await get(path)];
+      if (response.status === 200) this.#apiPaths.add(path);
     }
 
-    const data = isVersioned ? getResponseData(reply)['data'] : getResponseData(reply);
-    if (reply.status === 200 && isRecord(data)) return toSecretFields(data);
-    if (reply.status === 200 || reply.status === 404) {
+    const data = isVersioned ? getResponseData(response)['data'] : getResponseData(response);
+    if (response.status === 200 && isRecord(data)) return toSecretFields(data);
+    if (response.status === 200 || response.status === 404) {
       const [subject, flag] =
         version === undefined ? ['secret', ''] : [`version ${version} of a secret`, `-version=${version} `];
       throw new QuorateError('server-error', `there is no ${subject} at ${path}`, {
         hint: `Check whether the secret was deleted: ${getVaultCliName()} kv get ${flag}${path}`,
       });
     }
-    const hint = reply.status === 403 ? missingCapabilityHint(apiPath, 'read') : undefined;
-    throw toResponseError('the server', `reading ${path}`, reply, hint);
+    const hint = response.status === 403 ? missingCapabilityHint(apiPath, 'read') : undefined;
+    throw toResponseError('the server', `reading ${path}`, response, hint);
   }
 
-  async #findStore(path: string, options: VaultRequestOptions): Promise<KvMount> {
+  async #findMount(path: string, options: VaultRequestOptions): Promise<KvMount> {
     // Mounts do not nest, so a known prefix is the only match.
-    for (const store of this.#stores.values()) if (path.startsWith(`${store.mount}/`)) return store;
+    for (const kvMount of this.#mounts.values()) if (path.startsWith(`${kvMount.mount}/`)) return kvMount;
     const store = await findKvMount(this.#session, path, options);
-    this.#stores.set(store.mount, store);
+    this.#mounts.set(store.mount, store);
     return store;
   }
 }

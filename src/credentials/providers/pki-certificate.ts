@@ -60,16 +60,16 @@ export async function issueCertificate(
     uri_sans: list('uri'),
     ttl: getRoleSetting(spec, 'ttl'),
   };
-  const reply = await session.request('POST', path, body, { ...options, repeatable: true });
-  if (reply.status !== 200) {
-    const says = (text: string): boolean => reply.errors.some((line) => line.includes(text));
-    const hint = says("notBefore before signer's notBefore")
+  const response = await session.request('POST', path, body, { ...options, repeatable: true });
+  if (response.status !== 200) {
+    const hasError = (text: string): boolean => response.errors.some((line) => line.includes(text));
+    const hint = hasError("notBefore before signer's notBefore")
       ? 'The role backdates certificates (not_before_duration, 30 s by default) to a time before the CA became valid. Wait for that long, then retry.'
       : `${missingCapabilityHint(path, 'update')}. Check that the role allows these names and this ttl.`;
-    throw secretsEngineError(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
+    throw secretsEngineError(spec, `POST ${path}`, response, hasError('common_name') ? commonNameHint(spec) : hint);
   }
-  for (const warning of getResponseWarnings(reply)) warn?.(`${path}: ${warning}`);
-  const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = getResponseData(reply);
+  for (const warning of getResponseWarnings(response)) warn?.(`${path}: ${warning}`);
+  const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = getResponseData(response);
   if (typeof certificate !== 'string' || typeof key !== 'string') {
     throw new QuorateError('server-response', `the response from ${path} lacks the certificate or its private key`);
   }
@@ -90,9 +90,9 @@ export async function isCertificateRevoked(
   options: VaultRequestOptions,
 ): Promise<boolean> {
   const path = `${mount}/cert/${serial}`;
-  const reply = await session.request('GET', path, undefined, options);
-  if (reply.status !== 200 && reply.status !== 404) throw toResponseError('the server', `GET ${path}`, reply);
-  return Number(getResponseData(reply)['revocation_time']) > 0;
+  const response = await session.request('GET', path, undefined, options);
+  if (response.status !== 200 && response.status !== 404) throw toResponseError('the server', `GET ${path}`, response);
+  return Number(getResponseData(response)['revocation_time']) > 0;
 }
 
 /**
@@ -108,10 +108,10 @@ export async function revokeCertificate(
   const attempt = async (options: VaultRequestOptions): Promise<ReportedRevocationStatus> => {
     if (expiresAt < Date.now()) return 'expired';
     const path = `${mount}/revoke-with-key`;
-    const reply = await session.request('POST', path, { certificate, private_key: key }, options);
+    const response = await session.request('POST', path, { certificate, private_key: key }, options);
     if (await isCertificateRevoked(session, mount, serial, options)) return true;
-    if ([403, 404, 405].includes(reply.status) && !isTokenRejected(reply)) return 'not-allowed';
-    if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
+    if ([403, 404, 405].includes(response.status) && !isTokenRejected(response)) return 'not-allowed';
+    if (response.status !== 200) throw toResponseError('the server', `POST ${path}`, response);
     throw new QuorateError('server-error', 'the server does not list the certificate as revoked');
   };
   try {

@@ -5,7 +5,7 @@ import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { computeLifetimeFromExpiry, type CredentialProvider, type RevocationResult } from '../credential.ts';
 import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
-import { getRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { getRoleSetting, readEnvVarNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,
@@ -29,9 +29,9 @@ export function createPkiCertificateProvider(
   }
   const suffix = form === 'files' ? '_FILE' : '';
   const parts = [
-    [readVariableNameSetting(spec, 'certificate') ?? `TLS_CERT${suffix}`, 'cert.pem'],
-    [readVariableNameSetting(spec, 'key') ?? `TLS_KEY${suffix}`, 'key.pem'],
-    [readVariableNameSetting(spec, 'ca') ?? `TLS_CA${suffix}`, 'ca.pem'],
+    [readEnvVarNameSetting(spec, 'certificate') ?? `TLS_CERT${suffix}`, 'cert.pem'],
+    [readEnvVarNameSetting(spec, 'key') ?? `TLS_KEY${suffix}`, 'key.pem'],
+    [readEnvVarNameSetting(spec, 'ca') ?? `TLS_CA${suffix}`, 'ca.pem'],
   ] as const;
   const key = IdempotencyKey.forRole(session, spec, context.idempotencyKey);
   const revoke = (issued: IssuedCertificate): Promise<RevocationResult> =>
@@ -57,7 +57,7 @@ export function createPkiCertificateProvider(
   return async ({ previous, ...options }) => {
     const folder = form === 'files' ? await context.folder() : undefined;
     path ??= folder?.reserve('tls');
-    const reserved = path ?? '';
+    const reservedPath = path ?? '';
     const issued = await issueCredentialIdempotently<IssuedCertificate>(key, {
       async restore({ certificate, chain, key: pem }) {
         if (previous !== undefined) return undefined;
@@ -72,7 +72,7 @@ export function createPkiCertificateProvider(
       serialize: ({ certificate, chain, key: secret }) => ({ certificate, chain, key: secret.exposeText() }),
       discard: revoke,
     });
-    const texts = {
+    const pemFiles = {
       'cert.pem': issued.certificate + issued.chain,
       'key.pem': issued.key.exposeText(),
       'ca.pem': issued.chain,
@@ -82,11 +82,11 @@ export function createPkiCertificateProvider(
       name: `${mount}/${role}`,
       delivery: folder === undefined ? 'variables' : 'refreshed',
       variables: new Map(
-        parts.map(([name, file]) => [name, folder === undefined ? texts[file] : join(reserved, file)]),
+        parts.map(([name, file]) => [name, folder === undefined ? pemFiles[file] : join(reservedPath, file)]),
       ),
-      secrets: [texts['key.pem']],
+      secrets: [pemFiles['key.pem']],
       lifetime: computeLifetimeFromExpiry(issued.expiresAt),
-      install: async () => folder?.write(reserved, texts),
+      install: async () => folder?.write(reservedPath, pemFiles),
       check: async (signal) =>
         (await isCertificateRevoked(session, mount, issued.serial, { signal })) ? 'revoked' : 'current',
       async revoke({ isLast }) {

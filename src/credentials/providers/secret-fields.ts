@@ -69,14 +69,14 @@ export function selectSecretFields(
 
 /** Accepts the standard and the URL-safe alphabet, with line breaks. @returns text if the result is UTF-8. */
 function decodeBase64({ path, field }: SecretReference, text: string): string | Uint8Array {
-  const digits = text.replaceAll(/\s/g, '').replace(/={1,2}$/, '');
+  const encoded = text.replaceAll(/\s/g, '').replace(/={1,2}$/, '');
   // Buffer.from skips invalid characters without an error.
-  if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) {
+  if (/[^\w+/-]/.test(encoded) || encoded.length % 4 === 1) {
     throw new QuorateError('usage', `the field ${field} of ${path} is not base64`, {
       hint: 'Remove decode=base64.',
     });
   }
-  const bytes = Buffer.from(digits, 'base64');
+  const bytes = Buffer.from(encoded, 'base64');
   return isUtf8(bytes) ? bytes.toString() : bytes;
 }
 
@@ -94,12 +94,12 @@ export function createSecretFieldExporter(
   return async ({ variables, files, secrets }) => {
     if (files.size === 0) return { delivery: 'variables', variables, secrets };
     const parent = await folder();
-    const reserved = (path ??= parent.reserve('secrets'));
+    const reservedPath = (path ??= parent.reserve('secrets'));
     return {
       delivery: variables.size === 0 ? 'files' : 'variables',
-      variables: new Map([...variables, ...[...files.keys()].map((name) => [name, join(reserved, name)] as const)]),
+      variables: new Map([...variables, ...[...files.keys()].map((name) => [name, join(reservedPath, name)] as const)]),
       secrets,
-      install: () => parent.write(reserved, Object.fromEntries(files)),
+      install: () => parent.write(reservedPath, Object.fromEntries(files)),
     };
   };
 }

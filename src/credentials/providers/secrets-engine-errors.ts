@@ -11,11 +11,11 @@ import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 export function secretsEngineError(
   { mount, role }: Pick<SecretsEngineRoleRequest, 'mount' | 'role'>,
   request: string,
-  reply: VaultResponse,
+  response: VaultResponse,
   hint?: string,
 ): QuorateError {
-  const missing = `No secrets engine is mounted at ${mount}. Enable it (see docs/exec.md), or prefix the role with the correct mount, such as team/${mount}/${role}.`;
-  return toResponseError('the server', request, reply, isUnmountedPathResponse(reply) ? missing : hint);
+  const notMountedHint = `No secrets engine is mounted at ${mount}. Enable it (see docs/exec.md), or prefix the role with the correct mount, such as team/${mount}/${role}.`;
+  return toResponseError('the server', request, response, isUnmountedPathResponse(response) ? notMountedHint : hint);
 }
 
 /** Returns the hint that names the policy rule for a request. */

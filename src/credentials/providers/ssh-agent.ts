@@ -25,14 +25,14 @@ export class PrivateSshAgent {
   readonly socket: string;
   readonly #folder: string;
   readonly #run: SubprocessRunner;
-  readonly #keeper: ChildProcess;
-  #number = 0;
+  readonly #wrapperProcess: ChildProcess;
+  #keyCount = 0;
 
-  private constructor(folder: string, run: SubprocessRunner, keeper: ChildProcess) {
+  private constructor(folder: string, run: SubprocessRunner, wrapperProcess: ChildProcess) {
     this.socket = join(folder, 'agent');
     this.#folder = folder;
     this.#run = run;
-    this.#keeper = keeper;
+    this.#wrapperProcess = wrapperProcess;
   }
 
   /**
@@ -44,17 +44,17 @@ export class PrivateSshAgent {
     // ssh-agent does not fork (-D). The shell kills it when quorate exits and so closes the shell's standard input.
     const script =
       'command -v ssh-agent >/dev/null || exit; ssh-agent -D -a "$0" >/dev/null 2>&1 & cat >/dev/null; kill $!; wait $!';
-    const keeper = spawn('sh', ['-c', script, join(folder, 'agent')], {
+    const wrapperProcess = spawn('sh', ['-c', script, join(folder, 'agent')], {
       stdio: ['pipe', 'ignore', 'ignore'],
       detached: true,
       env: { PATH: path },
     });
-    keeper.on('error', () => undefined);
-    keeper.stdin.on('error', () => undefined);
-    const agent = new PrivateSshAgent(folder, run, keeper);
-    const until = Date.now() + AGENT_TIMEOUT_MS;
+    wrapperProcess.on('error', () => undefined);
+    wrapperProcess.stdin.on('error', () => undefined);
+    const agent = new PrivateSshAgent(folder, run, wrapperProcess);
+    const deadline = Date.now() + AGENT_TIMEOUT_MS;
     while (!existsSync(agent.socket)) {
-      if (keeper.pid === undefined || keeper.exitCode !== null || Date.now() > until) {
+      if (wrapperProcess.pid === undefined || wrapperProcess.exitCode !== null || Date.now() > deadline) {
         await agent.stop();
         throw new QuorateError('program-failed', 'cannot start ssh-agent', { hint: INSTALL_OPENSSH_HINT });
       }
@@ -68,7 +68,7 @@ export class PrivateSshAgent {
    * @throws QuorateError `program-failed`.
    */
   async add(key: Secret, certificate: string, seconds: number): Promise<void> {
-    const file = join(this.#folder, `key-${(this.#number += 1)}`);
+    const file = join(this.#folder, `key-${(this.#keyCount += 1)}`);
     await writeFile(`${file}-cert.pub`, certificate, { flag: 'wx', mode: 0o600 });
     // The agent's clock counts whole seconds, so it drops a key up to a second early.
     await this.#run({
@@ -86,15 +86,16 @@ export class PrivateSshAgent {
    * @returns whether the agent has exited.
    */
   async stop(): Promise<boolean> {
-    const { exitCode, signalCode } = this.#keeper;
-    if (this.#keeper.pid === undefined || exitCode !== null || signalCode !== null) return !existsSync(this.socket);
-    const ended = new Promise<void>((resolve) => {
-      this.#keeper.once('exit', () => {
+    const { exitCode, signalCode } = this.#wrapperProcess;
+    if (this.#wrapperProcess.pid === undefined || exitCode !== null || signalCode !== null)
+      return !existsSync(this.socket);
+    const exited = new Promise<void>((resolve) => {
+      this.#wrapperProcess.once('exit', () => {
         resolve();
       });
     });
-    this.#keeper.stdin?.end();
-    await Promise.race([ended, pause(AGENT_TIMEOUT_MS, undefined, { ref: false })]);
+    this.#wrapperProcess.stdin?.end();
+    await Promise.race([exited, pause(AGENT_TIMEOUT_MS, undefined, { ref: false })]);
     return !existsSync(this.socket);
   }
 }

@@ -44,15 +44,15 @@ export async function signNewSshKey(
     extensions: extensions === undefined ? undefined : Object.fromEntries(extensions),
   };
   try {
-    const reply = await session.request('POST', path, body, { ...options, repeatable: true });
-    const { signed_key: certificate } = getResponseData(reply);
-    if (reply.status === 200 && typeof certificate === 'string') return { key: privateKey, certificate };
-    if (reply.status === 200)
+    const response = await session.request('POST', path, body, { ...options, repeatable: true });
+    const { signed_key: certificate } = getResponseData(response);
+    if (response.status === 200 && typeof certificate === 'string') return { key: privateKey, certificate };
+    if (response.status === 200)
       throw new QuorateError('server-response', `the response from ${path} contains no certificate`);
-    const hint = reply.errors.some((line) => /key of type|public_key failed/.test(line))
+    const hint = response.errors.some((line) => /key of type|public_key failed/.test(line))
       ? `Use a key type that the role allows: --ssh ${spec.role},key-type=${type === 'ecdsa' ? 'ed25519' : 'ecdsa'}`
       : `${missingCapabilityHint(path, 'update')}. Check that the role allows these principals and this ttl.`;
-    throw secretsEngineError(spec, `POST ${path}`, reply, hint);
+    throw secretsEngineError(spec, `POST ${path}`, response, hint);
   } catch (error) {
     privateKey.wipe();
     throw error;

@@ -60,7 +60,7 @@ export function createSshCertificateProvider(
   };
 
   return async (options) => {
-    const [running, ...identities] = await Promise.all([agent(), ...roles.map((role) => issue(role, options))]);
+    const [sshAgent, ...identities] = await Promise.all([agent(), ...roles.map((role) => issue(role, options))]);
     const wipe = (): void => {
       for (const { key } of identities) key.wipe();
     };
@@ -68,13 +68,13 @@ export function createSshCertificateProvider(
       kind: 'ssh',
       name: identities.map(({ role }) => role).join(', '),
       delivery: 'refreshed',
-      variables: new Map([['SSH_AUTH_SOCK', running.socket]]),
+      variables: new Map([['SSH_AUTH_SOCK', sshAgent.socket]]),
       secrets: [],
       lifetime: computeLifetimeFromExpiry(Math.min(...identities.map(({ expiresAt }) => expiresAt))),
       async install() {
         // The agent drops each key when its certificate expires.
         for (const { key, certificate, expiresAt } of identities)
-          await running.add(key, certificate, (expiresAt - Date.now()) / 1000);
+          await sshAgent.add(key, certificate, (expiresAt - Date.now()) / 1000);
         wipe();
       },
       async revoke({ isLast }) {
@@ -86,8 +86,8 @@ export function createSshCertificateProvider(
         }));
         // The last credential's report covers the agent, and therefore the earlier keys too.
         if (!isLast) return { state: 'proved', facts: { certificates }, left: [] };
-        const [isGone] = await Promise.all([running.stop(), ...roles.map(async ({ key }) => key?.clear())]);
-        if (isGone) return { state: 'proved', facts: { certificates, agent: 'gone' }, left: [] };
+        const [hasAgentExited] = await Promise.all([sshAgent.stop(), ...roles.map(async ({ key }) => key?.clear())]);
+        if (hasAgentExited) return { state: 'proved', facts: { certificates, agent: 'gone' }, left: [] };
         const left = ["the program's ssh-agent is still running: its key works until its certificate expires"];
         return { state: 'failed', facts: { certificates, agent: 'unknown' }, left };
       },

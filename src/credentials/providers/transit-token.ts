@@ -11,7 +11,7 @@ import {
   revokeOwnToken,
   type VaultTokenSession,
 } from '../../vault/auth/token-lifecycle.ts';
-import { revokeUnusedIssuedToken, agentForcesTokenError } from '../child-token.ts';
+import { revokeUnusedIssuedToken, forcedAgentTokenError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
 import { missingCapabilityHint } from './secrets-engine-errors.ts';
@@ -55,7 +55,7 @@ export async function loadAndRenewTransitToken(
   try {
     // The program would act with all of the agent's policies.
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(session, options)))
-      throw agentForcesTokenError('--transit');
+      throw forcedAgentTokenError('--transit');
     const sentAt = Date.now();
     const renewal = await renewOwnToken(session, ttlMs, options);
     if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };
@@ -76,16 +76,17 @@ export async function createTransitToken(
   const role = transitTokenRoleName(mount, key);
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = { ttl: INITIAL_TTL, display_name: 'quorate-exec' };
-  const reply = await parent.request(method, path, body, { ...options, repeatable: true });
-  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply, explainRefusal(reply, path));
-  const auth = parseAuthResponse(reply.body);
+  const response = await parent.request(method, path, body, { ...options, repeatable: true });
+  if (response.status !== 200)
+    throw toResponseError('the server', `POST ${path}`, response, explainRefusal(response, path));
+  const auth = parseAuthResponse(response.body);
   if (auth === undefined) throw new QuorateError('server-response', `the response from ${path} contains no token`);
   try {
-    const others = auth.policies.filter((policy) => policy !== role);
-    if (others.length > 0) {
+    const extraPolicies = auth.policies.filter((policy) => policy !== role);
+    if (extraPolicies.length > 0) {
       throw new QuorateError(
         'preflight-failed',
-        `the token for transit key ${key} has unexpected policies: ${others.join(', ')}`,
+        `the token for transit key ${key} has unexpected policies: ${extraPolicies.join(', ')}`,
         {
           hint: `The token role ${role} was changed. Restore it with quorate access setup.`,
         },

@@ -5,7 +5,7 @@ import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueCredentialIdempotently } from '../idempotency.ts';
 import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../credential-provider-context.ts';
 import { TokenOrLeaseRenewer } from '../token-and-lease-renewer.ts';
-import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
+import { readEnvVarNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import {
   wipeTransitToken,
   createTransitToken,
@@ -28,9 +28,9 @@ export function createTransitTokenProvider(
   const { mount, role: keyName } = spec;
   const { login, tokenTtlMs: ttlMs = DEFAULT_TOKEN_TTL_MS, revokeTimeoutMs, warn } = context;
   const { settings, address } = login.current.session.peer;
-  const server = buildVaultClientEnv(settings, address);
+  const serverVariables = buildVaultClientEnv(settings, address);
   const proxySecrets = settings.proxy?.credentials === undefined ? [] : [formatProxyUrlWithCredentials(settings.proxy)];
-  const variable = readVariableNameSetting(spec, 'token');
+  const variable = readEnvVarNameSetting(spec, 'token');
   const key = IdempotencyKey.forRole(login.session, spec, context.idempotencyKey);
 
   return async ({ previous, ...options }) => {
@@ -65,7 +65,7 @@ export function createTransitTokenProvider(
       kind: 'transit',
       name: `${mount}/${keyName}`,
       delivery: 'variables',
-      variables: new Map([...server, ...names.map((name) => [name, text] as const)]),
+      variables: new Map([...serverVariables, ...names.map((name) => [name, text] as const)]),
       overriddenBy: SERVER_VARIABLES,
       secrets: [text, ...proxySecrets],
       lifetime: {

@@ -46,9 +46,9 @@ export async function resolveConnectionAddress(
   setupCa?: string,
 ): Promise<DatabaseAddress> {
   if (values.target !== undefined) {
-    const asked = requireSingleHost(parseDatabaseAddress(values.target));
-    const given = values['database-ca'] ?? (asked.caFile === undefined ? setupCa : undefined);
-    return resolveDatabaseTlsFiles(context, asked, { given });
+    const requestedAddress = requireSingleHost(parseDatabaseAddress(values.target));
+    const given = values['database-ca'] ?? (requestedAddress.caFile === undefined ? setupCa : undefined);
+    return resolveDatabaseTlsFiles(context, requestedAddress, { given });
   }
   const given = values['database-ca'] ?? setupCa;
   if (target !== undefined) {
@@ -83,9 +83,9 @@ const LIBPQ_SYSTEM_CA = 'system';
 export async function resolveDatabaseTlsFiles(
   context: CommandContext,
   target: DatabaseAddress,
-  known: DatabaseCaSources,
+  caSources: DatabaseCaSources,
 ): Promise<DatabaseAddress> {
-  return resolveDatabaseCa(context, { ...target, ...findLibpqClientCertificate(context, target) }, known);
+  return resolveDatabaseCa(context, { ...target, ...findLibpqClientCertificate(context, target) }, caSources);
 }
 
 async function resolveDatabaseCa(
@@ -93,37 +93,38 @@ async function resolveDatabaseCa(
   target: DatabaseAddress,
   { given, theirs, adopt }: DatabaseCaSources,
 ): Promise<DatabaseAddress> {
-  const { caFile: asked, ...place } = target;
-  if (given !== undefined) return { ...place, caFile: await requirePemFile(resolve(context.cwd, given)) };
+  const { caFile: addressCaFile, ...address } = target;
+  if (given !== undefined) return { ...address, caFile: await requirePemFile(resolve(context.cwd, given)) };
   const verifies = target.tls === 'verify-ca' || target.tls === 'verify-full';
   if (!verifies || target.host.startsWith('/')) return target;
   const isLibpq = target.engine === 'postgresql';
   // ~/.postgresql/root.crt may be for other databases, so Vault's CA for this database takes precedence.
-  const home = isLibpq && theirs === undefined ? findLibpqHomeFile(context, 'root.crt') : undefined;
-  const named = [asked, isLibpq ? context.env['PGSSLROOTCERT'] : undefined, home].find(
+  const homeCaFile = isLibpq && theirs === undefined ? findLibpqHomeFile(context, 'root.crt') : undefined;
+  const configuredCaFile = [addressCaFile, isLibpq ? context.env['PGSSLROOTCERT'] : undefined, homeCaFile].find(
     (one) => one !== undefined && one !== '',
   );
-  if (named !== undefined && named !== LIBPQ_SYSTEM_CA) return { ...place, caFile: named };
+  if (configuredCaFile !== undefined && configuredCaFile !== LIBPQ_SYSTEM_CA)
+    return { ...address, caFile: configuredCaFile };
   const files = findCaBundleFiles(context.env);
   const [first] = files;
   if (theirs !== undefined) {
-    const wanted = extractCertificates(Buffer.from(theirs)).map(stripWhitespace);
+    const vaultCertificates = extractCertificates(Buffer.from(theirs)).map(stripWhitespace);
     for (const caFile of files) {
       const trusted = new Set(extractCertificates(Buffer.from(await readCertificates(caFile))).map(stripWhitespace));
-      if (wanted.some((one) => trusted.has(one))) return { ...place, caFile };
+      if (vaultCertificates.some((one) => trusted.has(one))) return { ...address, caFile };
     }
     if (adopt === undefined) throw untrustedCaError(target);
-    return { ...place, ...(await adopt(theirs)) };
+    return { ...address, ...(await adopt(theirs)) };
   }
   // Node's drivers have built-in CAs.
-  if (first === undefined) return place;
-  if (target.engine !== 'postgresql') return { ...place, caFile: first };
+  if (first === undefined) return address;
+  if (target.engine !== 'postgresql') return { ...address, caFile: first };
   const databases = await loadDatabaseDrivers();
   for (const caFile of files) {
-    const isTrusted = await isDatabaseCertificateTrusted(databases, { ...place, caFile });
-    if (isTrusted === true) return { ...place, caFile };
+    const isTrusted = await isDatabaseCertificateTrusted(databases, { ...address, caFile });
+    if (isTrusted === true) return { ...address, caFile };
     // The database is unreachable from here. The client, perhaps on another machine, may have its own CA file.
-    if (isTrusted === undefined) return place;
+    if (isTrusted === undefined) return address;
   }
   throw untrustedCaError(target);
 }
@@ -133,8 +134,8 @@ async function isDatabaseCertificateTrusted(
   databases: DatabaseConnector,
   target: DatabaseAddress,
 ): Promise<boolean | undefined> {
-  for (const place of listDatabaseHosts(target)) {
-    const isTrusted = await databases.isTrusted({ ...target, ...place });
+  for (const endpoint of listDatabaseHosts(target)) {
+    const isTrusted = await databases.isTrusted({ ...target, ...endpoint });
     if (isTrusted !== undefined) return isTrusted;
   }
   return undefined;

@@ -56,8 +56,8 @@ export const databaseExecOptions = {
  * Parses a duration option into seconds.
  * @throws QuorateError `usage`.
  */
-export function parseDurationSeconds(option: string, text: string, least = 0): number {
-  return parseDurationOption(option, text, '30s or 2m', least);
+export function parseDurationSeconds(option: string, text: string, minSeconds = 0): number {
+  return parseDurationOption(option, text, '30s or 2m', minSeconds);
 }
 
 /**
@@ -108,8 +108,8 @@ export async function parseEnvVariableMapping(values: {
   const { DATABASE_ENV_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/credential-fields.ts');
   const mapping: Record<string, CredentialFieldName> = {};
   for (const name of preset) Object.assign(mapping, DATABASE_ENV_PRESETS[name as DatabaseEnvPresetName]);
-  for (const one of env) {
-    const [, name, field] = /^([A-Za-z_][A-Za-z0-9_]*)=([a-z-]+)$/.exec(one) ?? [];
+  for (const assignment of env) {
+    const [, name, field] = /^([A-Za-z_][A-Za-z0-9_]*)=([a-z-]+)$/.exec(assignment) ?? [];
     const source = CREDENTIAL_FIELD_NAMES.find((known) => known === field);
     if (name === undefined || source === undefined) {
       throw new QuorateError('usage', '--env takes NAME=FIELD, such as PGUSER=username', {

@@ -39,14 +39,14 @@ export async function prepareDatabaseCredentialProvider(
   const proveAt = await parseProofTarget(context, options);
 
   return (run) => {
-    const place = resolveDatabaseAddressForExec(context, options, {
+    const resolver = resolveDatabaseAddressForExec(context, options, {
       caller: run.login.session,
       mount,
       role,
       mapping,
       signal: run.signal,
     });
-    run.atEnd(place.close);
+    run.atEnd(resolver.close);
     const spec: DatabaseCredentialSpec = {
       mount,
       role,
@@ -54,12 +54,12 @@ export async function prepareDatabaseCredentialProvider(
       descriptor,
       prove,
       onReceipt,
-      target: place.target,
+      target: resolver.target,
       mapping: async (target) =>
         mapping ?? (descriptor === undefined ? await getDefaultEnvVariableMapping(target) : {}),
-      file: file === undefined ? undefined : { kind: file as CredentialFileKind, folder: place.folder },
+      file: file === undefined ? undefined : { kind: file as CredentialFileKind, folder: resolver.folder },
       async place() {
-        const target = proveAt ?? (await place.target);
+        const target = proveAt ?? (await resolver.target);
         return target === undefined ? undefined : { target, databases: loadDatabaseDrivers };
       },
     };
@@ -69,11 +69,11 @@ export async function prepareDatabaseCredentialProvider(
 
 function parseDescriptor({ fd, file }: DatabaseCredentialOptions): number | undefined {
   if (fd === undefined) return undefined;
-  const number = Number(fd);
-  if (!Number.isInteger(number) || number < 3 || number > 9)
+  const descriptor = Number(fd);
+  if (!Number.isInteger(descriptor) || descriptor < 3 || descriptor > 9)
     throw new QuorateError('usage', '--fd must be a number from 3 to 9');
   if (file !== undefined) throw new QuorateError('usage', '--fd and --file cannot be combined');
-  return number;
+  return descriptor;
 }
 
 /** @throws QuorateError `usage`, `database-target-unknown`, and as `resolveDatabaseTlsFiles`. */
@@ -81,14 +81,14 @@ async function parseProofTarget(
   context: CommandContext,
   options: DatabaseCredentialOptions,
 ): Promise<DatabaseAddress | undefined> {
-  const at = options['prove-at'];
-  if (at === undefined) return undefined;
+  const url = options['prove-at'];
+  if (url === undefined) return undefined;
   if (options.prove !== true) throw new QuorateError('usage', '--prove-at requires --prove');
   const [{ requireSingleHost, parseDatabaseAddress }, { resolveDatabaseTlsFiles }] = await Promise.all([
     import('../database-address.ts'),
     import('./connection-options.ts'),
   ]);
-  return resolveDatabaseTlsFiles(context, requireSingleHost(parseDatabaseAddress(at)), {
+  return resolveDatabaseTlsFiles(context, requireSingleHost(parseDatabaseAddress(url)), {
     given: options['database-ca'],
   });
 }

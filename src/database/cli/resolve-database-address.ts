@@ -67,17 +67,17 @@ export async function resolveDatabaseAddress(
   { kind, isWhole, isData, adopt }: CredentialDeliveryOptions,
 ): Promise<DatabaseAddress> {
   const { preset = [], 'database-ca': given, prove = false } = values;
-  const found: DiscoveredDatabaseAddress =
+  const discovered: DiscoveredDatabaseAddress =
     values.target === undefined
       ? await discoverDatabaseAddress(caller, mount, role, signal)
       : { target: parseDatabaseAddress(values.target), authority: undefined };
-  const { target, authority: theirs } = found;
+  const { target, authority: theirs } = discovered;
   assertOutputOptionsMatchDatabase(target.engine, {
     presets: preset,
     hasNames: values.env !== undefined,
     ...omitUndefined({ kind }),
   });
-  if (prove && found.demandsCertificate === true) {
+  if (prove && discovered.demandsCertificate === true) {
     throw new QuorateError('usage', `database users of ${role} need a client certificate, and quorate has none`, {
       hint: 'Omit --prove, which logs in to the database to check the revocation. quorate still verifies with the server that the lease is revoked.',
     });
@@ -85,11 +85,11 @@ export async function resolveDatabaseAddress(
   const logsIn = prove && values['prove-at'] === undefined;
   if (logsIn) requireSingleHost(target);
   const names = isData ? {} : (mapping ?? (await getDefaultEnvVariableMapping(target)));
-  const isTold = Object.values(names).some((one) => !NON_TLS_FIELDS.includes(one));
+  const hasTlsField = Object.values(names).some((one) => !NON_TLS_FIELDS.includes(one));
   // Redis clients have no common setting for a CA file, so for Redis the CA is needed only if quorate logs in or can
   // write it to a file.
-  const isOfUse = logsIn || ((isWhole || isTold) && (target.engine !== 'redis' || adopt !== undefined));
-  if (!isOfUse && given === undefined) return target;
+  const needsCa = logsIn || ((isWhole || hasTlsField) && (target.engine !== 'redis' || adopt !== undefined));
+  if (!needsCa && given === undefined) return target;
   try {
     return await resolveDatabaseTlsFiles(context, target, { given, theirs, ...omitUndefined({ adopt }) });
   } catch (error) {
@@ -119,29 +119,29 @@ export function resolveDatabaseAddressForExec(
 ): ProgramDatabaseTarget {
   const { file, fd } = values;
   const { mapping } = search;
-  let made: Promise<CredentialFolder> | undefined;
+  let folderPromise: Promise<CredentialFolder> | undefined;
   const folder = (): Promise<CredentialFolder> =>
-    (made ??= import('../output/credential-files.ts').then(({ createCredentialFolder }) =>
+    (folderPromise ??= import('../output/credential-files.ts').then(({ createCredentialFolder }) =>
       createCredentialFolder(context.env, context.output.warn),
     ));
-  const look = async (): Promise<DatabaseAddress | undefined> => {
-    const isOnlyLogin = mapping !== undefined && !envVariablesNeedDatabaseAddress(mapping) && file === undefined;
+  const resolveTarget = async (): Promise<DatabaseAddress | undefined> => {
+    const isCredentialOnly = mapping !== undefined && !envVariablesNeedDatabaseAddress(mapping) && file === undefined;
     const isData = fd !== undefined && mapping === undefined;
-    if ((isOnlyLogin || isData) && values.prove !== true && values.target === undefined) return undefined;
+    if ((isCredentialOnly || isData) && values.prove !== true && values.target === undefined) return undefined;
     return resolveDatabaseAddress(context, values, search, {
       ...omitUndefined({ kind: file === undefined ? undefined : `--file ${file}` }),
       ...{ isWhole: file !== undefined, isData },
       adopt: async (pem) => ({ caFile: await (await folder()).writeAuthority(pem) }),
     });
   };
-  const target = look();
+  const target = resolveTarget();
   target.catch(() => undefined);
   return {
     ...{ target, folder },
     async close() {
       // Wait for the lookup, which may be about to create the folder.
       await target.catch(() => undefined);
-      await (await made?.catch(() => undefined))?.remove();
+      await (await folderPromise?.catch(() => undefined))?.remove();
     },
   };
 }

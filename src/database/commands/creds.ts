@@ -124,8 +124,8 @@ export const command = defineCommand({
 
 function resolveFormat(context: CommandContext, values: Values): Format {
   // json and yaml are global output formats, so they arrive in `context.output`.
-  const asked = FORMATS.find((one) => one === values.format);
-  return asked ?? (context.output.format === 'yaml' ? 'yaml' : 'json');
+  const requestedFormat = FORMATS.find((one) => one === values.format);
+  return requestedFormat ?? (context.output.format === 'yaml' ? 'yaml' : 'json');
 }
 
 async function openSink(context: CommandContext, values: Values, format: Format): Promise<SecretSink> {
@@ -207,10 +207,10 @@ async function renderCredential(
     import('../output/formats.ts'),
     import('../output/credential-fields.ts'),
   ]);
-  const login = mapping ?? (await getDefaultEnvVariableMapping(target));
+  const baseMapping = mapping ?? (await getDefaultEnvVariableMapping(target));
   // A later CI step revokes the credential by its lease ID.
   const names: EnvVariableToFieldMap =
-    format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
+    format === 'github' || format === 'gitlab' ? { ...baseMapping, QUORATE_LEASE: 'lease' } : baseMapping;
   return Secret.fromText(renderCredentialText(format, toCredentialFields(credential, target), names));
 }
 
@@ -234,15 +234,15 @@ async function maskCredentialInGithubLog(
 
 async function issueWithoutIdempotencyKey(
   { signal }: CommandContext,
-  caller: ClusterSession,
+  session: ClusterSession,
   mount: string,
   role: string,
 ): Promise<DatabaseCredential> {
   try {
-    return await issueDatabaseCredential(caller, mount, role, { signal });
+    return await issueDatabaseCredential(session, mount, role, { signal });
   } catch (error) {
     const { retryCredentialRequestWithChildToken } = await import('../retry-with-child-token.ts');
-    return retryCredentialRequestWithChildToken(caller, mount, role, { signal }, error);
+    return retryCredentialRequestWithChildToken(session, mount, role, { signal }, error);
   }
 }
 
@@ -251,12 +251,12 @@ async function issueWithoutIdempotencyKey(
  */
 async function revokeUndeliveredCredential(
   context: CommandContext,
-  caller: VaultSession,
+  session: VaultSession,
   { lease }: DatabaseCredential,
   key: string | undefined,
 ): Promise<void> {
   if (key !== undefined) return;
-  await revokeDatabaseLease(caller, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
+  await revokeDatabaseLease(session, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
     context.output.warn(error instanceof QuorateError ? error.message : 'the credential could not be revoked');
   });
 }

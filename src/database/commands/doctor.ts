@@ -63,9 +63,9 @@ export const command = defineCommand({
       text: 'offers to drop database users without a lease, one by one',
     },
   ],
-  async run(context, values, [given = '']) {
+  async run(context, values, [roleArgument = '']) {
     const mount = parseDatabaseMount(values.mount);
-    const role = parseDatabaseRoleName(given);
+    const role = parseDatabaseRoleName(roleArgument);
     const { 'job-length': length } = values;
     const jobLength = length === undefined ? undefined : parseDurationSeconds('job-length', length);
     const { expectation, ca, logins = [] } = await loadRoleExpectations(context, values, role);
@@ -80,15 +80,15 @@ export const command = defineCommand({
           target: (connection) => resolveConnectionAddress(context, connection, values, ca),
         }),
       );
-      const isBad = hasErrorFinding(findings);
+      const hasErrors = hasErrorFinding(findings);
       const { paint } = context.output;
       context.output.result({ role, findings: findings.map(toFindingJson) }, () => [
         ...renderFindings(findings, paint),
         '',
-        isBad ? paint.bad(`${role} has problems.`) : paint.good(`${role} passed the checks.`),
+        hasErrors ? paint.bad(`${role} has problems.`) : paint.good(`${role} passed the checks.`),
       ]);
       if (admin !== undefined && context.prompts.interactive) await offerToDrop(context, droppable, target, admin.open);
-      return isBad ? EXIT.unverified : EXIT.done;
+      return hasErrors ? EXIT.unverified : EXIT.done;
     } finally {
       admin?.password.wipe();
     }
@@ -109,12 +109,12 @@ async function loadRoleExpectations(context: CommandContext, values: Values, rol
   if (values.expect !== undefined) throw new QuorateError('usage', '--setup and --expect cannot be combined');
   const { loadDatabaseSetup } = await import('../setup/schema.ts');
   const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, values.setup));
-  const found = setup.roles.find(({ name }) => name === role);
-  if (found !== undefined) {
+  const setupRole = setup.roles.find(({ name }) => name === role);
+  if (setupRole !== undefined) {
     const logins = setup.login
       .filter(({ roles }) => roles.includes(role))
       .map(({ name, ttl }) => ({ name, seconds: ttl }));
-    return { expectation: found.template, ca: ca?.file, logins };
+    return { expectation: setupRole.template, ca: ca?.file, logins };
   }
   throw new QuorateError('usage', `${values.setup} has no role ${role}`, {
     hint: `Choose from: ${setup.roles.map(({ name }) => name).join(', ')}.`,

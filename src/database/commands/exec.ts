@@ -5,7 +5,7 @@ import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
-import { addReplacedLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
+import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -62,11 +62,11 @@ export const command = defineCommand({
       text: "in a CI job: logs in with the CI system's ID token",
     },
   ],
-  async run(context, values, [role = '', ...words]) {
+  async run(context, values, [role = '', ...programArguments]) {
     const policy = readPolicy(values);
-    let last: DatabaseLeaseReport | undefined;
+    let lastReport: DatabaseLeaseReport | undefined;
     const onReceipt = (receipt: DatabaseLeaseReport): void => {
-      last = receipt;
+      lastReport = receipt;
     };
     const provider = await prepareDatabaseCredentialProvider(
       context,
@@ -74,13 +74,13 @@ export const command = defineCommand({
       values,
     );
     return runProgram(context, values, {
-      command: words,
+      command: programArguments,
       providers: [provider],
       ...policy,
       receipt({ reports: [report] }) {
-        if (last === undefined || report === undefined)
+        if (lastReport === undefined || report === undefined)
           throw new QuorateError('bug', 'the program finished, but no revocation result was recorded');
-        return addReplacedLeasesToReport(last, report);
+        return addEarlierLeasesToReport(lastReport, report);
       },
     });
   },
@@ -88,12 +88,13 @@ export const command = defineCommand({
 
 /** @throws QuorateError `usage`. */
 function readPolicy({
-  'on-expiry': given,
+  'on-expiry': onExpiryOption,
   reload,
   file,
 }: Values): Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   const onExpiry =
-    options['on-expiry'].choices.find((choice) => choice === given) ?? (reload === undefined ? 'term' : 'replace');
+    options['on-expiry'].choices.find((choice) => choice === onExpiryOption) ??
+    (reload === undefined ? 'term' : 'replace');
   if (reload !== undefined && onExpiry !== 'replace') {
     throw new QuorateError('usage', `--reload cannot be combined with --on-expiry ${onExpiry}`);
   }

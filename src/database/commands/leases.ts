@@ -19,20 +19,20 @@ export const command = defineCommand({
   ],
   async run(context, values, roles) {
     const mount = parseDatabaseMount(values.mount);
-    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
-    const leases = await listDatabaseLeases(caller, mount, roles.map(parseDatabaseRoleName), {
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const leases = await listDatabaseLeases(session, mount, roles.map(parseDatabaseRoleName), {
       signal: context.signal,
     });
     const { paint } = context.output;
     context.output.result({ leases }, (width) => {
       if (leases.length === 0) return ['There are no credentials.'];
-      const rows = leases.map((one) => [
-        one.role,
-        one.stuck ? paint.bad('stuck') : paint.good('active'),
-        one.stuck ? `overdue by ${formatDuration(-one.ttl)}` : formatDuration(one.ttl),
-        one.issued.replace(/\.\d+/, ''),
-        one.renewed === undefined ? '' : one.renewed.replace(/\.\d+/, ''),
-        one.id,
+      const rows = leases.map((lease) => [
+        lease.role,
+        lease.stuck ? paint.bad('stuck') : paint.good('active'),
+        lease.stuck ? `overdue by ${formatDuration(-lease.ttl)}` : formatDuration(lease.ttl),
+        lease.issued.replace(/\.\d+/, ''),
+        lease.renewed === undefined ? '' : lease.renewed.replace(/\.\d+/, ''),
+        lease.id,
       ]);
       return formatTableToWidth(rows, ['role', 'state', 'time left', 'issued', 'renewed', 'lease'], width);
     });

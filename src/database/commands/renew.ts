@@ -22,19 +22,20 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, ids) {
-    const by = parseDurationSeconds('by', values.by ?? '0s');
+    const incrementSeconds = parseDurationSeconds('by', values.by ?? '0s');
     ids.forEach(parseLeaseId);
-    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
+    const { session } = await logInToCluster(context, values, { unchecked: true });
     const { signal } = context;
     const rows: { lease: string; seconds: number; expires: string; atMaximum: boolean }[] = [];
     for (const id of ids) {
       // An increment of 0 requests the role's TTL.
-      const { lease } = await renewLease(caller, id, by, { signal }, explainDatabaseRenewalError);
-      const state = await lookUpLease(caller, id, { signal });
+      const { lease } = await renewLease(session, id, incrementSeconds, { signal }, explainDatabaseRenewalError);
+      const state = await lookUpLease(session, id, { signal });
       if (state === undefined) throw unknownLeaseError(id);
-      const short = by > 0 && lease.ttl < by - 1;
-      if (short) context.output.warn(`${id} has reached its maximum TTL: it expires in ${formatDuration(lease.ttl)}`);
-      rows.push({ lease: id, seconds: lease.ttl, expires: new Date(lease.expires).toISOString(), atMaximum: short });
+      const isCapped = incrementSeconds > 0 && lease.ttl < incrementSeconds - 1;
+      if (isCapped)
+        context.output.warn(`${id} has reached its maximum TTL: it expires in ${formatDuration(lease.ttl)}`);
+      rows.push({ lease: id, seconds: lease.ttl, expires: new Date(lease.expires).toISOString(), atMaximum: isCapped });
     }
     context.output.result({ leases: rows }, (width) =>
       formatTableToWidth(

@@ -58,25 +58,25 @@ export const command = defineCommand({
   ],
   async run(context, values, ids) {
     const seconds = parseDurationSeconds('timeout', values.timeout ?? '1m');
-    const named = parseIdempotencyKeyOptions(values);
-    if ((named === undefined) === (ids.length === 0)) {
+    const keyOptions = parseIdempotencyKeyOptions(values);
+    if ((keyOptions === undefined) === (ids.length === 0)) {
       throw new QuorateError('usage', 'specify either lease IDs, or --role with --idempotency-key');
     }
     ids.forEach(parseLeaseId);
-    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
-    const limits = {
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const retryOptions = {
       timeoutMs: seconds * 1000,
       onError: (error: QuorateError) => {
         context.output.warn(`the lease is not revoked yet: ${error.message}`);
       },
     };
     const rows =
-      named === undefined
-        ? await revokeAll(caller, ids, limits)
+      keyOptions === undefined
+        ? await revokeAll(session, ids, retryOptions)
         : [
             await (
               await import('../idempotency.ts')
-            ).revokeByIdempotencyKey(caller, { ...named, ...limits, signal: context.signal }),
+            ).revokeByIdempotencyKey(session, { ...keyOptions, ...retryOptions, signal: context.signal }),
           ];
     context.output.result({ revoked: rows }, () => formatTable(rows.map(formatRow)));
     return undefined;
@@ -100,18 +100,18 @@ function parseIdempotencyKeyOptions(values: OptionValues<typeof options>): Idemp
 
 /** Tries to revoke every lease, even after a failure, and throws the first failure at the end. */
 async function revokeAll(
-  caller: VaultSession,
+  session: VaultSession,
   ids: readonly string[],
-  limits: RevokeRetryOptions,
+  retryOptions: RevokeRetryOptions,
 ): Promise<readonly Row[]> {
   const rows: Row[] = [];
   let failure: Error | undefined;
   for (const lease of ids) {
     try {
-      const isUnknown = await isUnknownLease(caller, lease, limits.timeoutMs);
+      const isUnknown = await isUnknownLease(session, lease, retryOptions.timeoutMs);
       rows.push({
         lease,
-        ...(await revokeDatabaseLease(caller, lease, limits)),
+        ...(await revokeDatabaseLease(session, lease, retryOptions)),
         ...(isUnknown ? { unknown: true } : {}),
       });
     } catch (error) {
@@ -124,9 +124,9 @@ async function revokeAll(
 }
 
 /** Reports whether the server has no such lease. Returns false if the lookup is denied or fails. */
-async function isUnknownLease(caller: VaultSession, id: string, timeout: number): Promise<boolean> {
+async function isUnknownLease(session: VaultSession, id: string, timeout: number): Promise<boolean> {
   try {
-    return (await lookUpLease(caller, id, { timeout })) === undefined;
+    return (await lookUpLease(session, id, { timeout })) === undefined;
   } catch (error) {
     rethrowUnlessQuorateError(error);
     return false;

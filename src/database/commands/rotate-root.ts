@@ -84,10 +84,10 @@ export const command = defineCommand({
       text: 'rotates without prompts, for a job; if it is interrupted, run the same command again',
     },
   ],
-  async run(context, values, [given = '']) {
+  async run(context, values, [connectionArgument = '']) {
     const mount = parseDatabaseMount(values.mount);
-    const name = parseDatabaseRoleName(given);
-    const patience = parseDurationSeconds('timeout', values.timeout ?? '1m');
+    const name = parseDatabaseRoleName(connectionArgument);
+    const timeoutSeconds = parseDurationSeconds('timeout', values.timeout ?? '1m');
     const user = values['second-admin'];
     if (user === undefined) {
       throw new QuorateError('usage', 'the rotation needs a second database administrator', {
@@ -96,7 +96,7 @@ export const command = defineCommand({
     }
     const { session: caller } = await logInToCluster(context, values, { unchecked: true });
     const secrets: Secret[] = [];
-    const keep = (secret: Secret): Secret => {
+    const wipeOnExit = (secret: Secret): Secret => {
       secrets.push(secret);
       return secret;
     };
@@ -106,10 +106,10 @@ export const command = defineCommand({
       assertUsesPassword(connection);
       const { described, ca } = await readSetups(context, values.setup ?? [], connection);
       await assertNoOtherConnectionUsesAccount(context, caller, values, { connection, described });
-      const hiding = getEnableScramCommand(connection);
-      if (hiding !== undefined) {
+      const scramCommand = getEnableScramCommand(connection);
+      if (scramCommand !== undefined) {
         context.output.warn(
-          `the database receives the new password in plaintext and may log it. To prevent that, first run: ${hiding}`,
+          `the database receives the new password in plaintext and may log it. To prevent that, first run: ${scramCommand}`,
         );
       }
       const role = await selectTestRole(context, caller, values, connection);
@@ -119,20 +119,20 @@ export const command = defineCommand({
       const old =
         oldFile === undefined
           ? undefined
-          : { databases, target, password: keep(await readPassword(context, oldFile, OLD_PASSWORD_PROMPT)) };
+          : { databases, target, password: wipeOnExit(await readPassword(context, oldFile, OLD_PASSWORD_PROMPT)) };
       const file = values['second-admin-password-file'];
       const question = { question: `Password for ${user}`, instead: '--second-admin-password-file' };
-      const password = keep(await readPassword(context, file, question));
+      const password = wipeOnExit(await readPassword(context, file, question));
       const second = await connectAsSecondAdmin(databases, { target, user, password, account: connection.username });
       try {
-        const rotated = await rotateDatabaseRootPassword({
-          ...{ caller, connection, role, second, old, patience: patience * 1000, signal: context.signal },
+        const result = await rotateDatabaseRootPassword({
+          ...{ caller, connection, role, second, old, patience: timeoutSeconds * 1000, signal: context.signal },
           acceptSessions: values['accept-sessions'] === true,
           agree: () => requireConfirmation(context, values.yes === true, passwordQuestion(connection)),
           agreeRepair: () => confirmRepair(context, values, connection),
           say: context.output.say,
         });
-        context.output.result(rotated, () => formatRotationResult(context, rotated));
+        context.output.result(result, () => formatRotationResult(context, result));
         return undefined;
       } finally {
         await second.close();
@@ -164,14 +164,16 @@ function assertUsesPassword({ name, username, settings }: DatabaseConnectionConf
  */
 async function assertNoOtherConnectionUsesAccount(
   context: CommandContext,
-  caller: VaultSession,
+  session: VaultSession,
   values: Values,
   {
     connection,
     described,
   }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly SameAccountConnection[] },
 ): Promise<void> {
-  const { found, unseen } = await findConnectionsSharingDatabaseAccount(caller, connection, { signal: context.signal });
+  const { found, unseen } = await findConnectionsSharingDatabaseAccount(session, connection, {
+    signal: context.signal,
+  });
   await assertDatabaseAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
   if (unseen.length === 0) return;
   context.output.warn(
@@ -197,27 +199,27 @@ async function readSetups(
     import('../setup/select-engine.ts'),
   ]);
   const described: SameAccountConnection[] = [];
-  let own: string | undefined;
+  let caFile: string | undefined;
   for (const file of files) {
     const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, file));
-    if (setup.mount === connection.mount && setup.connection.name === connection.name) own = ca?.file;
+    if (setup.mount === connection.mount && setup.connection.name === connection.name) caFile = ca?.file;
     else if (setup.connection.admin === connection.username)
       described.push({ name: file, target: buildDatabaseAddressFromSetup(setup, undefined) });
   }
-  return { described, ca: own };
+  return { described, ca: caFile };
 }
 
 const OLD_PASSWORD_PROMPT = { question: 'Current password', instead: '--old-password-file' };
 
 async function selectTestRole(
   context: CommandContext,
-  caller: VaultSession,
+  session: VaultSession,
   { role }: Values,
   connection: DatabaseConnectionConfig,
 ): Promise<string> {
   if (role !== undefined) return parseDatabaseRoleName(role);
-  const found = await findRoleForDatabaseConnection(caller, connection, context.signal);
-  if (found !== undefined) return found;
+  const defaultRole = await findRoleForDatabaseConnection(session, connection, context.signal);
+  if (defaultRole !== undefined) return defaultRole;
   throw new QuorateError(
     'usage',
     `the connection ${connection.name} has no role from which to issue a test credential`,
@@ -250,7 +252,7 @@ function formatRotationResult(
   { output: { paint } }: CommandContext,
   { account, outcome, proof }: RootRotationResult,
 ): readonly string[] {
-  const old = {
+  const oldPasswordText = {
     'refused': `the old password is rejected`,
     'refused-before': 'the old password you gave was already invalid',
     'not-given': 'the old password was not tested, because it was not provided',
@@ -261,7 +263,7 @@ function formatRotationResult(
         ? `${account} has a password that only the server knows.`
         : `${account} has a new password that only the server knows.`,
     ),
-    `Verified: Vault can log in with this password, and issued and revoked a credential; ${old}.`,
+    `Verified: Vault can log in with this password, and issued and revoked a credential; ${oldPasswordText}.`,
   ];
 }
 

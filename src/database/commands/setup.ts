@@ -65,14 +65,14 @@ export const command = defineCommand({
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const changes = await diffResources(session, buildDatabaseResources(loaded), context.signal);
     await assertNoPolicyNameConflict(session, setup, changes, context.signal);
-    const fresh = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
-    if (fresh) await assertDatabasePluginInstalled(session, setup, context.signal);
+    const isNewConnection = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
+    if (isNewConnection) await assertDatabasePluginInstalled(session, setup, context.signal);
     const leftovers = await findStaleResourcesOrWarn(context, 'auth roles and database roles', () =>
       findObsoleteDatabaseResources(session, setup, context.signal),
     );
     // Read the password before listing the changes, which can fill several screens.
-    const isWritten = values.check !== true && (fresh || values['new-password'] === true);
-    const password = isWritten ? await readSecretFile(loaded.passwordFile) : undefined;
+    const writesPassword = values.check !== true && (isNewConnection || values['new-password'] === true);
+    const password = writesPassword ? await readSecretFile(loaded.passwordFile) : undefined;
     try {
       const target: ServerSetupPlan = {
         session,

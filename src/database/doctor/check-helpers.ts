@@ -45,7 +45,7 @@ export interface DatabaseDoctorCheckContext {
 }
 
 /** Checks, keyed by their subject. The key appears in the warning if the database does not allow the check. */
-export type DatabaseChecksBySubject = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
+export type NamedDatabaseChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
 
 interface ServerRole extends RoleTtls {
   readonly connection: string;
@@ -58,16 +58,16 @@ interface ServerRole extends RoleTtls {
  * @throws QuorateError `denied`, `server-error` (no such role), or a request's error.
  */
 export async function readDatabaseRole(
-  caller: VaultSession,
+  session: VaultSession,
   mount: string,
   role: string,
   signal: AbortSignal,
 ): Promise<ServerRole> {
   const path = `${mount}/roles/${role}`;
-  const reply = await caller.request('GET', path, undefined, { signal });
-  if (reply.status === 404) throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
-  if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
-  const data = getResponseData(reply);
+  const response = await session.request('GET', path, undefined, { signal });
+  if (response.status === 404) throw await diagnoseMissingRole(session, { mount, role }, response, signal);
+  if (response.status !== 200) throw databaseEngineError(`GET ${path}`, response);
+  const data = getResponseData(response);
   const statements = (name: string): readonly string[] => (Array.isArray(data[name]) ? data[name].map(String) : []);
   return {
     connection: String(data['db_name']),

@@ -4,7 +4,7 @@ import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../driver
 import { requiresClientCertificate, withMongodbAuthSource } from '../database-address.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
 import { openDatabaseSessionMonitor } from '../verify-user-revoked.ts';
-import { revocationSqlPreservesMysqlDefiners } from '../mysql-accounts.ts';
+import { keepsDefinersOnRevoke } from '../mysql-accounts.ts';
 import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
 import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './ttl-checks.ts';
 import {
@@ -45,43 +45,43 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
   const live = await readDatabaseRole(caller, mount, role, signal);
   const connection = await readDatabaseConnection(caller, mount, live.connection, { signal });
   const target = await request.target(connection);
-  const place = withMongodbAuthSource(target, live.creation);
-  const own = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
+  const userTarget = withMongodbAuthSource(target, live.creation);
+  const tokenLifetime = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
   const findings: Finding[] = [
     ...checkRoleTtls(live, jobLength),
-    ...checkTokenLifetimes([own, ...request.logins], live, jobLength),
+    ...checkTokenLifetimes([tokenLifetime, ...request.logins], live, jobLength),
   ];
-  const hiding = getEnableScramCommand(connection);
-  if (hiding !== undefined) {
+  const scramCommand = getEnableScramCommand(connection);
+  if (scramCommand !== undefined) {
     const text = "the database receives new users' passwords in plaintext and may log them";
-    findings.push(warningFinding('password-log', text, hiding));
+    findings.push(warningFinding('password-log', text, scramCommand));
   }
   // List the users before issuing a credential, in case the administrator's password is mistyped.
   let users = await listDynamicUsers(request, connection, target);
   const credential = await issueTestCredential(request, findings);
   if (credential !== undefined) {
     try {
-      const session = await logInAsTestUser(request, { live, target: place, credential }, findings);
+      const session = await logInAsTestUser(request, { live, target: userTarget, credential }, findings);
       if (session !== undefined) {
         try {
           if (target.engine === 'redis') {
             findings.push(...(await checkRedisPrivileges(session, request.expectation)));
           } else if (target.engine === 'mongodb') {
-            findings.push(...(await checkMongodbPrivileges(session, place.database, request.expectation)));
+            findings.push(...(await checkMongodbPrivileges(session, userTarget.database, request.expectation)));
           } else {
             const rights = await probeSqlPrivileges(session, target.engine);
             findings.push(...evaluateSqlPrivileges(rights, request.expectation));
             users ??= await listDynamicUsers(request, connection, target, session);
             findings.push(...(await checkDatabaseServer(request, connection, { live, target, credential, session })));
-            const leaveOwn =
+            const checkOwnedObjects =
               target.engine === 'postgresql' ? checkRevocationOfTableOwner : checkMysqlObjectsSurviveRevocation;
-            await leaveOwn(request, { live, target, credential, session, rights }, findings);
+            await checkOwnedObjects(request, { live, target, credential, session, rights }, findings);
           }
         } finally {
           await session.close();
         }
       }
-      await checkRevocation(request, { target: place, credential, hasEntered: session !== undefined }, findings);
+      await checkRevocation(request, { target: userTarget, credential, hasEntered: session !== undefined }, findings);
     } catch (error) {
       // Revoke the test credential before reporting any error.
       await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
@@ -149,13 +149,13 @@ async function checkDatabaseServer(
     session,
     admin: administrator,
     migrates: expectation === 'migration',
-    keepsDefiners: revocationSqlPreservesMysqlDefiners(live.revocation),
+    keepsDefiners: keepsDefinersOnRevoke(live.revocation),
     openOther: (database) => databases.open({ ...target, database }, credential.username, credential.password),
     pattern: getConnectionUsernamePattern(connection, target.engine),
   });
   const findings: Finding[] = [];
   try {
-    for (const [what, check] of Object.entries(checks)) {
+    for (const [subject, check] of Object.entries(checks)) {
       try {
         findings.push(...(await check()));
       } catch (error) {
@@ -163,7 +163,7 @@ async function checkDatabaseServer(
         findings.push(
           warningFinding(
             'unseen',
-            `${what} could not be checked: ${error.message}`,
+            `${subject} could not be checked: ${error.message}`,
             'Name a database administrator with --admin.',
           ),
         );
@@ -199,7 +199,7 @@ async function checkRevocation(
   { target, credential, hasEntered }: RevocationCheckRequest,
   findings: Finding[],
 ): Promise<void> {
-  const witness = await openDatabaseSessionMonitor(databases, target, credential);
+  const monitor = await openDatabaseSessionMonitor(databases, target, credential);
   try {
     const { tries } = await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
     findings.push(
@@ -215,7 +215,7 @@ async function checkRevocation(
       ),
     );
   }
-  const { login, session } = await witness.ask();
+  const { login, session } = await monitor.ask();
   if (login === 'accepted') {
     findings.push(
       errorFinding('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."),
@@ -252,11 +252,11 @@ async function listDynamicUsers(
   if (pattern === undefined) return undefined;
   if (session !== undefined && target.engine === 'postgresql') return findDynamicUsers(session, target.engine, pattern);
   if (admin === undefined) return undefined;
-  const own = await admin(target);
+  const adminSession = await admin(target);
   try {
-    return await findDynamicUsers(own, target.engine, pattern);
+    return await findDynamicUsers(adminSession, target.engine, pattern);
   } finally {
-    await own.close();
+    await adminSession.close();
   }
 }
 

@@ -1,11 +1,7 @@
 import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.ts';
 import { errorFinding, type Finding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
-import {
-  matchingPrivilegesFinding,
-  type DatabaseRoleTemplateName,
-  reportExpectedPrivilegesMissing,
-} from './privileges.ts';
+import { matchingPrivilegesFinding, type DatabaseRoleTemplateName, noExpectedPrivilegesWarning } from './privileges.ts';
 
 const FIX_PREFIX = 'Check the roles in the creation statement:';
 
@@ -16,34 +12,38 @@ export async function checkMongodbPrivileges(
   expectation: DatabaseRoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
   const { may, databases, hasCluster } = await readMongodbPrivileges(session);
-  const [reads, writes, changes] = [may('find', database), may('insert', database), may('collMod', database)];
+  const [reads, writes, administers] = [may('find', database), may('insert', database), may('collMod', database)];
   const findings: Finding[] = [];
-  const isGiver = ['createUser', 'grantRole', 'changePassword'].some((one) => may(one, database) || may(one, 'admin'));
-  for (const [isHeld, power] of [
+  const canManageUsers = ['createUser', 'grantRole', 'changePassword'].some(
+    (one) => may(one, database) || may(one, 'admin'),
+  );
+  for (const [isGranted, privilege] of [
     [hasCluster, 'server-wide privileges'],
-    [isGiver, 'user administration privileges'],
+    [canManageUsers, 'user administration privileges'],
   ] as const) {
-    if (isHeld)
+    if (isGranted)
       findings.push(
         errorFinding(
           'power',
-          `the role has ${power}, which an application should not have`,
+          `the role has ${privilege}, which an application should not have`,
           `${FIX_PREFIX} remove the role that grants this privilege.`,
         ),
       );
   }
-  const others = databases.filter((one) => one !== database).map((one) => (one === '*' ? 'every database' : one));
-  if (others.length > 0) {
+  const otherDatabases = databases
+    .filter((one) => one !== database)
+    .map((one) => (one === '*' ? 'every database' : one));
+  if (otherDatabases.length > 0) {
     findings.push(
       warningFinding(
         'other-database',
-        `the role also has access to ${others.join(', ')}`,
+        `the role also has access to ${otherDatabases.join(', ')}`,
         `${FIX_PREFIX} remove access that no job needs.`,
       ),
     );
   }
-  const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
-  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
+  const summary = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${administers ? 'administers' : 'does not administer'} ${database}`;
+  if (expectation === undefined) return [...findings, noExpectedPrivilegesWarning(summary)];
   if (!reads)
     findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add read.`));
   if (expectation === 'read-only' && writes)
@@ -54,7 +54,7 @@ export async function checkMongodbPrivileges(
     findings.push(
       errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add readWrite.`),
     );
-  if (expectation !== 'migration' && changes)
+  if (expectation !== 'migration' && administers)
     findings.push(
       errorFinding(
         'ddl',
@@ -62,9 +62,9 @@ export async function checkMongodbPrivileges(
         `${FIX_PREFIX} remove dbAdmin.`,
       ),
     );
-  if (expectation === 'migration' && !changes)
+  if (expectation === 'migration' && !administers)
     findings.push(errorFinding('ddl', 'the migration role cannot change collections', `${FIX_PREFIX} add dbAdmin.`));
-  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, summary)];
 }
 
 /**
@@ -73,9 +73,9 @@ export async function checkMongodbPrivileges(
  */
 export async function listMongodbUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [row = {}] = await session.query(JSON.stringify({ usersInfo: 1 }));
-  const busy = new Set((await listMongodbSessions(session)).map(({ user }) => user));
+  const usersWithSessions = new Set((await listMongodbSessions(session)).map(({ user }) => user));
   return (row['users'] as readonly { readonly user: string }[]).map(({ user: name }) => ({
-    ...{ name, opens: true, busy: busy.has(name) },
+    ...{ name, opens: true, busy: usersWithSessions.has(name) },
   }));
 }
 

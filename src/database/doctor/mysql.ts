@@ -7,14 +7,14 @@ import {
 } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
-import { revocationSqlPreservesMysqlDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
+import { keepsDefinersOnRevoke, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
   type DatabaseDoctorCheckContext,
   type DatabaseDoctorRequest,
   undroppedTestObjectWarning,
   reportOpenSessionsOfDeletedUsers,
-  type DatabaseChecksBySubject,
+  type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
@@ -25,7 +25,7 @@ export function buildMysqlChecks({
   admin,
   pattern,
   keepsDefiners,
-}: DatabaseDoctorCheckContext): DatabaseChecksBySubject {
+}: DatabaseDoctorCheckContext): NamedDatabaseChecks {
   return {
     'other databases': () => checkWildcardGrants(session),
     'views and routines of dropped users': () =>
@@ -42,26 +42,32 @@ async function checkWildcardGrants(session: DatabaseSession): Promise<readonly F
   const granted = await session.query(
     `SELECT DISTINCT table_schema AS name FROM information_schema.schema_privileges WHERE grantee = ${CURRENT_GRANTEE_SQL}`,
   );
-  const there = await session.query('SELECT schema_name AS name FROM information_schema.schemata');
+  const schemas = await session.query('SELECT schema_name AS name FROM information_schema.schemata');
   return granted.flatMap((row) => {
-    const given = String(row['name']);
-    const parts: readonly string[] = given.match(/\\?[^]/g) ?? [];
+    const grantPattern = String(row['name']);
+    const parts: readonly string[] = grantPattern.match(/\\?[^]/g) ?? [];
     if (!parts.includes('_') && !parts.includes('%')) return [];
     const source = parts.map((part) => (part === '_' ? '.' : part === '%' ? '.*' : escapeGrantCharacter(part)));
     const pattern = new RegExp(`^${source.join('')}$`, 'is');
-    const others = there.map((one) => String(one['name'])).filter((name) => name !== given && pattern.test(name));
-    const fix = `In the role's GRANT statements, write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
-    if (others.length === 0) {
+    const otherDatabases = schemas
+      .map((one) => String(one['name']))
+      .filter((name) => name !== grantPattern && pattern.test(name));
+    const fix = `In the role's GRANT statements, write ${grantPattern.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
+    if (otherDatabases.length === 0) {
       return [
         warningFinding(
           'other-database',
-          `the role's privileges on ${given} also apply to any database whose name matches that pattern`,
+          `the role's privileges on ${grantPattern} also apply to any database whose name matches that pattern`,
           fix,
         ),
       ];
     }
     return [
-      errorFinding('other-database', `the role's privileges on ${given} also apply to ${others.join(', ')}`, fix),
+      errorFinding(
+        'other-database',
+        `the role's privileges on ${grantPattern} also apply to ${otherDatabases.join(', ')}`,
+        fix,
+      ),
     ];
   });
 }
@@ -86,7 +92,7 @@ async function checkDefiners(
   }: { readonly isAdmin: boolean } & Pick<DatabaseDoctorCheckContext, 'pattern' | 'keepsDefiners'>,
 ): Promise<readonly Finding[]> {
   const users = isAdmin ? await session.query("SELECT concat(user, '@', host) AS name FROM mysql.user") : [];
-  const known = new Set(users.map((row) => String(row['name'])));
+  const existingAccounts = new Set(users.map((row) => String(row['name'])));
   const rows = await session.query(
     `SELECT * FROM (${DEFINER_OBJECTS_SQL}) AS d WHERE place NOT IN ('sys', 'mysql') ORDER BY 1, 2, 3`,
   );
@@ -102,17 +108,17 @@ async function checkDefiners(
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = getAccountUserName(definer);
-    const about = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
+    const checkId = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
-    if (isAdmin && definer.includes('@') && !known.has(definer)) {
+    if (isAdmin && definer.includes('@') && !existingAccounts.has(definer)) {
       return [
-        errorFinding(about, `the ${kind} fails for all users, because its definer ${definer} no longer exists`, fix),
+        errorFinding(checkId, `the ${kind} fails for all users, because its definer ${definer} no longer exists`, fix),
       ];
     }
     if (pattern?.regexp.test(name) !== true || keepsDefiners) return [];
     return [
-      errorFinding(about, `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`, fix),
+      errorFinding(checkId, `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`, fix),
     ];
   });
 }
@@ -138,13 +144,13 @@ interface TestObject {
  */
 export async function checkMysqlObjectsSurviveRevocation(
   request: DatabaseDoctorRequest,
-  own: LoggedInTestUser,
+  testUser: LoggedInTestUser,
   findings: Finding[],
 ): Promise<void> {
-  const { live, target, credential, session, rights } = own;
+  const { live, target, credential, session, rights } = testUser;
   const [schema] = rights.makes;
   if (request.expectation !== 'migration' || schema === undefined) return;
-  if (revocationSqlPreservesMysqlDefiners(live.revocation)) {
+  if (keepsDefinersOnRevoke(live.revocation)) {
     // Testing this would leave a locked user behind.
     findings.push(
       okFinding(
@@ -156,36 +162,36 @@ export async function checkMysqlObjectsSurviveRevocation(
   }
   const quote = createIdentifierQuoter('mysql');
   const name = `${quote(schema)}.${quote(generateTestObjectName())}`;
-  const wanted: readonly (TestObject & { readonly make: string })[] = [
+  const testObjects: readonly (TestObject & { readonly make: string })[] = [
     { kind: 'view', name, make: `CREATE VIEW ${name} AS SELECT 1 AS one`, use: `SELECT * FROM ${name}` },
     { kind: 'procedure', name, make: `CREATE PROCEDURE ${name}() SELECT 1`, use: `CALL ${name}()` },
   ];
-  const made: TestObject[] = [];
-  for (const one of wanted) if (await canExecuteSql(session, one.make)) made.push(one);
-  if (made.length === 0) return;
+  const created: TestObject[] = [];
+  for (const one of testObjects) if (await canExecuteSql(session, one.make)) created.push(one);
+  if (created.length === 0) return;
   await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
     (error: unknown) => {
       // The revocation is retried and reported at the end.
       if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     },
   );
-  const another = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+  const secondCredential = await issueDatabaseCredential(request.caller, request.mount, request.role, {
     signal: request.signal,
   });
   try {
-    const next = await request.databases.open(target, another.username, another.password);
+    const secondSession = await request.databases.open(target, secondCredential.username, secondCredential.password);
     try {
       const broken: string[] = [];
-      for (const { kind, use } of made) if (!(await canExecuteSql(next, use))) broken.push(kind);
-      for (const { kind } of made) {
-        if (!(await canExecuteSql(next, `DROP ${kind.toUpperCase()} ${name}`)))
+      for (const { kind, use } of created) if (!(await canExecuteSql(secondSession, use))) broken.push(kind);
+      for (const { kind } of created) {
+        if (!(await canExecuteSql(secondSession, `DROP ${kind.toUpperCase()} ${name}`)))
           findings.push(undroppedTestObjectWarning(kind, name));
       }
       findings.push(
         broken.length === 0
           ? okFinding(
               'definer',
-              `every ${made.map(({ kind }) => kind).join(' and ')} that a dynamic user creates still works after the user is revoked`,
+              `every ${created.map(({ kind }) => kind).join(' and ')} that a dynamic user creates still works after the user is revoked`,
             )
           : warningFinding(
               'definer',
@@ -194,11 +200,11 @@ export async function checkMysqlObjectsSurviveRevocation(
             ),
       );
     } finally {
-      await next.close();
+      await secondSession.close();
     }
   } finally {
-    another.password.wipe();
-    await revokeDatabaseLease(request.caller, another.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    secondCredential.password.wipe();
+    await revokeDatabaseLease(request.caller, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

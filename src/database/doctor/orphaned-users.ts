@@ -72,9 +72,9 @@ function templateCallToPattern(call: string): string | undefined {
   if (count !== undefined && filters.every((one) => one === 'lowercase' || one === 'uppercase')) {
     return `[A-Za-z0-9]{${count}}`;
   }
-  const [, most] = /^truncate ([0-9]{1,2})$/.exec(filters[0] ?? '') ?? [];
+  const [, maxLength] = /^truncate ([0-9]{1,2})$/.exec(filters[0] ?? '') ?? [];
   if ((first === '.RoleName' || first === '.DisplayName') && filters.length <= 1) {
-    return filters.length === 0 ? '.{0,63}' : most === undefined ? undefined : `.{0,${most}}`;
+    return filters.length === 0 ? '.{0,63}' : maxLength === undefined ? undefined : `.{0,${maxLength}}`;
   }
   return undefined;
 }
@@ -113,14 +113,14 @@ export async function findDynamicUsers(
   const users: DynamicDatabaseUser[] = [];
   for (const row of rows) {
     const [name, host] = [String(row['name']), String(row['at'])];
-    const made = regexp.exec(name)?.groups?.['time'];
-    if (made === undefined || users.some((one) => one.name === name)) continue;
+    const timestamp = regexp.exec(name)?.groups?.['time'];
+    if (timestamp === undefined || users.some((one) => one.name === name)) continue;
     const locked = engine === 'mysql' && (await isLocked(session, name, host));
     // A locked definer is kept on purpose: its objects would fail without it.
     if (locked && definers.has(`${name}@${host}`)) continue;
     users.push({
       name,
-      made: Number(made),
+      made: Number(timestamp),
       hasSession: isSqlTrue(row['busy']),
       canLogIn: isSqlTrue(row['opens']) && !locked,
     });
@@ -130,8 +130,8 @@ export async function findDynamicUsers(
 
 async function isLocked(session: DatabaseSession, name: string, host: string): Promise<boolean> {
   const quote = createIdentifierQuoter('mysql');
-  const [made] = await session.query(`SHOW CREATE USER ${quote(name)}@${quote(host)}`);
-  return /\bACCOUNT LOCK\b/.test(String(Object.values(made ?? {})[0]));
+  const [row] = await session.query(`SHOW CREATE USER ${quote(name)}@${quote(host)}`);
+  return /\bACCOUNT LOCK\b/.test(String(Object.values(row ?? {})[0]));
 }
 
 const isSqlTrue = (value: unknown): boolean => value === true || Number(value) === 1;
@@ -170,14 +170,14 @@ export function reportOrphanedUsers(
   { name }: DatabaseConnectionConfig,
 ): readonly Finding[] {
   if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
-  return orphans.map((one) => {
-    const about = createNamedCheckId('user', one.name);
-    const since = new Date(one.made * 1000).toISOString();
-    const state = one.hasSession ? ', and has an open session' : one.canLogIn ? '' : ', and can no longer log in';
-    const text = `the user has no lease on this server; it was created ${since}${state}`;
+  return orphans.map((user) => {
+    const checkId = createNamedCheckId('user', user.name);
+    const createdAt = new Date(user.made * 1000).toISOString();
+    const state = user.hasSession ? ', and has an open session' : user.canLogIn ? '' : ', and can no longer log in';
+    const text = `the user has no lease on this server; it was created ${createdAt}${state}`;
     const fix =
       'Check that the user was not created by another Vault server with the same connection name. To drop the user, run quorate db doctor --admin NAME in a terminal.';
-    return one.canLogIn ? errorFinding(about, text, fix) : warningFinding(about, text, fix);
+    return user.canLogIn ? errorFinding(checkId, text, fix) : warningFinding(checkId, text, fix);
   });
 }
 

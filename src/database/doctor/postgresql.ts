@@ -14,7 +14,7 @@ import {
   type DatabaseDoctorRequest,
   undroppedTestObjectWarning,
   reportOpenSessionsOfDeletedUsers,
-  type DatabaseChecksBySubject,
+  type NamedDatabaseChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
@@ -24,7 +24,7 @@ const quote = createIdentifierQuoter('postgresql');
 /** The maximum number of other databases to log in to. */
 const MAX_OTHER_DATABASES = 10;
 
-export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): DatabaseChecksBySubject {
+export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): NamedDatabaseChecks {
   const { session, migrates } = check;
   return {
     'other databases': () => checkOtherDatabases(check),
@@ -46,14 +46,14 @@ async function checkOtherDatabases({ session, openOther }: DatabaseDoctorCheckCo
   );
   const findings: Finding[] = [];
   for (const name of rows.map((row) => String(row['name']))) {
-    const other = await openOther(name).catch((error: unknown) => {
+    const otherSession = await openOther(name).catch((error: unknown) => {
       // pg_hba.conf may restrict the user to its own database.
       if (isQuorateError(error)) return undefined;
       throw error;
     });
-    if (other === undefined) continue;
+    if (otherSession === undefined) continue;
     try {
-      const schemas = await other.query(
+      const schemas = await otherSession.query(
         `SELECT nspname AS name FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
            AND has_schema_privilege(session_user, oid, 'CREATE') ORDER BY 1`,
       );
@@ -67,7 +67,7 @@ async function checkOtherDatabases({ session, openOther }: DatabaseDoctorCheckCo
         ),
       );
     } finally {
-      await other.close();
+      await otherSession.close();
     }
   }
   return findings;
@@ -88,13 +88,13 @@ async function checkUnrevokableUsers({ session, pattern }: DatabaseDoctorCheckCo
   return rows
     .filter((row) => pattern.regexp.test(String(row['name'])))
     .map((row) => {
-      const [name, place] = [String(row['name']), String(row['place'])];
-      const things = formatCount(Number(row['things']), 'object', 'objects');
-      const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
+      const [name, database] = [String(row['name']), String(row['place'])];
+      const objectCount = formatCount(Number(row['things']), 'object', 'objects');
+      const dependency = row['owns'] === true ? `owns ${objectCount}` : `has privileges on ${objectCount}`;
       return errorFinding(
         createNamedCheckId('blocked-user', name),
-        `the user cannot be revoked, because it ${has} in the database ${place}`,
-        `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
+        `the user cannot be revoked, because it ${dependency} in the database ${database}`,
+        `In ${database}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
     });
 }
@@ -134,14 +134,14 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
      GROUP BY 1, 2 ORDER BY 1, 2`,
   );
   return rows.map((row) => {
-    const [place, owner] = [String(row['place']), String(row['owner'])];
+    const [schema, owner] = [String(row['place']), String(row['owner'])];
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
     return warningFinding(
-      createNamedCheckId('new-tables', place),
+      createNamedCheckId('new-tables', schema),
       text,
-      buildDefaultPrivilegesSql(owner, place, readers),
+      buildDefaultPrivilegesSql(owner, schema, readers),
     );
   });
 }
@@ -165,18 +165,18 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
      ORDER BY 1, 2`,
   );
   return rows.map((row) => {
-    const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
+    const [schema, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
     return warningFinding(
-      createNamedCheckId('new-tables', place),
+      createNamedCheckId('new-tables', schema),
       text,
-      buildDefaultPrivilegesSql(owner, place, quote(reader)),
+      buildDefaultPrivilegesSql(owner, schema, quote(reader)),
     );
   });
 }
 
-const buildDefaultPrivilegesSql = (owner: string, place: string, readers: string): string =>
-  `ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA ${quote(place)} GRANT SELECT ON TABLES TO ${readers}`;
+const buildDefaultPrivilegesSql = (owner: string, schema: string, readers: string): string =>
+  `ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA ${quote(schema)} GRANT SELECT ON TABLES TO ${readers}`;
 
 /**
  * Revokes the test user while it owns a table, as after a migration that creates one under the user's own name.
@@ -184,16 +184,16 @@ const buildDefaultPrivilegesSql = (owner: string, place: string, readers: string
  */
 export async function checkRevocationOfTableOwner(
   request: DatabaseDoctorRequest,
-  own: LoggedInTestUser,
+  testUser: LoggedInTestUser,
   findings: Finding[],
 ): Promise<void> {
-  const { live, target, credential, session, rights } = own;
+  const { live, target, credential, session, rights } = testUser;
   const [schema] = rights.makes;
   if (schema === undefined) return;
-  const handsOver = live.revocation.some((one) => /\b(?:REASSIGN|DROP)\s+OWNED\b/i.test(one));
+  const releasesOwnedObjects = live.revocation.some((one) => /\b(?:REASSIGN|DROP)\s+OWNED\b/i.test(one));
   if (request.expectation !== 'migration') {
     // Do not create a test table: it would pass to an owner that this command cannot act as, and could not be dropped.
-    if (!handsOver) findings.push(errorFinding('revocation', TABLE_OWNER_PROBLEM, TABLE_OWNER_FIX));
+    if (!releasesOwnedObjects) findings.push(errorFinding('revocation', TABLE_OWNER_PROBLEM, TABLE_OWNER_FIX));
     return;
   }
   const quote = createIdentifierQuoter('postgresql');
@@ -209,13 +209,13 @@ export async function checkRevocationOfTableOwner(
     );
     return;
   }
-  const drop = async (user: DatabaseCredential, acting: 'as it logs in' | 'as itself'): Promise<void> => {
-    const again = await request.databases.open(target, user.username, user.password);
+  const drop = async (user: DatabaseCredential, sessionRole: 'as it logs in' | 'as itself'): Promise<void> => {
+    const userSession = await request.databases.open(target, user.username, user.password);
     try {
-      if (acting === 'as itself') await again.query('SET ROLE NONE');
-      await again.query(`DROP TABLE ${table}`);
+      if (sessionRole === 'as itself') await userSession.query('SET ROLE NONE');
+      await userSession.query(`DROP TABLE ${table}`);
     } finally {
-      await again.close();
+      await userSession.close();
     }
   };
   try {
@@ -230,14 +230,16 @@ export async function checkRevocationOfTableOwner(
   }
   findings.push(okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
   // Another credential of the role is a member of the table's new owner, so it can drop the table.
-  const another = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+  const secondCredential = await issueDatabaseCredential(request.caller, request.mount, request.role, {
     signal: request.signal,
   });
   try {
-    await drop(another, 'as it logs in').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
+    await drop(secondCredential, 'as it logs in').catch(() =>
+      findings.push(undroppedTestObjectWarning('table', table)),
+    );
   } finally {
-    another.password.wipe();
-    await revokeDatabaseLease(request.caller, another.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    secondCredential.password.wipe();
+    await revokeDatabaseLease(request.caller, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

@@ -83,7 +83,7 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
      ORDER BY 1 LIMIT ${MAX_PROBED_OBJECTS}`,
   );
   const quote = createIdentifierQuoter('postgresql');
-  const rolledBack = async (sql: string): Promise<boolean> => {
+  const canExecuteWithRollback = async (sql: string): Promise<boolean> => {
     await session.query('BEGIN');
     try {
       return await canExecuteSql(session, sql);
@@ -94,9 +94,10 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
   const makes: string[] = [];
   for (const row of schemas) {
     const schema = String(row['s']);
-    if (await rolledBack(`CREATE TABLE ${quote(schema)}.${quote(generateTestObjectName())} ()`)) makes.push(schema);
+    if (await canExecuteWithRollback(`CREATE TABLE ${quote(schema)}.${quote(generateTestObjectName())} ()`))
+      makes.push(schema);
   }
-  const [own] = await session.query(
+  const [attributes] = await session.query(
     `SELECT rolsuper, rolcreaterole, rolcreatedb, rolreplication, rolbypassrls,
        ARRAY(SELECT o.rolname::text FROM pg_roles o WHERE o.rolsuper AND o.rolname <> session_user
          AND pg_has_role(session_user, o.oid, 'MEMBER') ORDER BY 1) AS supers,
@@ -104,7 +105,7 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
          'pg_read_server_files') AND pg_has_role(session_user, o.oid, 'MEMBER')) AS files
      FROM pg_roles WHERE rolname = session_user`,
   );
-  const words: Readonly<Record<string, string>> = {
+  const labels: Readonly<Record<string, string>> = {
     rolsuper: 'SUPERUSER',
     rolcreaterole: 'CREATEROLE',
     rolcreatedb: 'CREATEDB',
@@ -113,12 +114,13 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
     files: "access to the database server's files or programs",
   };
   // pg_has_role reports a superuser as a member of every role.
-  const supers = own?.['rolsuper'] !== true && Array.isArray(own?.['supers']) ? own['supers'].map(String) : [];
+  const superuserRoles =
+    attributes?.['rolsuper'] !== true && Array.isArray(attributes?.['supers']) ? attributes['supers'].map(String) : [];
   const powers = [
-    ...Object.entries(words).flatMap(([key, word]) => (own?.[key] === true ? [word] : [])),
-    ...supers.map((name) => `membership in the superuser ${quote(name)}`),
+    ...Object.entries(labels).flatMap(([key, label]) => (attributes?.[key] === true ? [label] : [])),
+    ...superuserRoles.map((name) => `membership in the superuser ${quote(name)}`),
   ];
-  if (makes.length > 0 && (await rolledBack(`CREATE SCHEMA ${quote(generateTestObjectName())}`)))
+  if (makes.length > 0 && (await canExecuteWithRollback(`CREATE SCHEMA ${quote(generateTestObjectName())}`)))
     makes.push('(new schemas)');
   return { makes, drops: makes.length > 0, powers };
 }
@@ -136,17 +138,19 @@ async function probeMysqlDdl(
   let drops = false;
   for (const [schema, table] of tables) {
     if (makes.has(schema)) continue;
-    const at = quote(schema);
-    if (await canExecuteSql(session, `CREATE TABLE IF NOT EXISTS ${at}.${quote(table)} (id int)`)) makes.add(schema);
-    if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${at}.${quote(generateTestObjectName())}`)) drops = true;
+    const quotedSchema = quote(schema);
+    if (await canExecuteSql(session, `CREATE TABLE IF NOT EXISTS ${quotedSchema}.${quote(table)} (id int)`))
+      makes.add(schema);
+    if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${quotedSchema}.${quote(generateTestObjectName())}`))
+      drops = true;
   }
   if (tables.length === 0) {
     // There is no table to probe with, so rely on the privileges that the database reports.
-    const rights = await session.query(
+    const privileges = await session.query(
       `SELECT table_schema AS s, privilege_type AS held FROM information_schema.schema_privileges
        WHERE privilege_type IN ('CREATE', 'DROP') AND grantee = ${CURRENT_GRANTEE_SQL}`,
     );
-    for (const row of rights) {
+    for (const row of privileges) {
       // Unescape the name. As in a GRANT, only _ and % are wildcards.
       if (row['held'] === 'CREATE') makes.add(String(row['s']).replaceAll(/\\([_%])/g, '$1'));
       else drops = true;
@@ -176,19 +180,19 @@ const FIX_CREATE =
 
 /** Compares a role's probed privileges with those expected of it. */
 export function evaluateSqlPrivileges(
-  rights: SqlPrivileges,
+  privileges: SqlPrivileges,
   expectation: DatabaseRoleTemplateName | undefined,
 ): readonly Finding[] {
-  const { reads, writes, makes, drops, powers } = rights;
-  const can = `reads ${formatTableCount(reads)}, writes ${formatTableCount(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : formatNameList(makes)}`;
-  const findings: Finding[] = powers.map((power) =>
+  const { reads, writes, makes, drops, powers } = privileges;
+  const summary = `reads ${formatTableCount(reads)}, writes ${formatTableCount(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : formatNameList(makes)}`;
+  const findings: Finding[] = powers.map((privilege) =>
     errorFinding(
       'power',
-      `the role has ${power}, which an application should not have`,
+      `the role has ${privilege}, which an application should not have`,
       "Remove the privilege from the role's group or its creation statements.",
     ),
   );
-  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
+  if (expectation === undefined) return [...findings, noExpectedPrivilegesWarning(summary)];
   if (expectation === 'read-only' && reads.length === 0) {
     findings.push(
       errorFinding(
@@ -213,9 +217,9 @@ export function evaluateSqlPrivileges(
     );
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {
-    const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${formatNameList(makes)}`;
+    const ddlAccess = makes.length === 0 ? 'can drop tables' : `can create tables in ${formatNameList(makes)}`;
     findings.push(
-      errorFinding('ddl', `the role ${where}, which only a role with the migration template should do`, FIX_CREATE),
+      errorFinding('ddl', `the role ${ddlAccess}, which only a role with the migration template should do`, FIX_CREATE),
     );
   }
   if (expectation === 'migration' && makes.length === 0) {
@@ -223,16 +227,16 @@ export function evaluateSqlPrivileges(
       errorFinding('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
     );
   }
-  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, summary)];
 }
 
-export const matchingPrivilegesFinding = (expectation: DatabaseRoleTemplateName, can: string): Finding =>
-  okFinding('rights', `the privileges match the ${expectation} template: the role ${can}`);
+export const matchingPrivilegesFinding = (expectation: DatabaseRoleTemplateName, summary: string): Finding =>
+  okFinding('rights', `the privileges match the ${expectation} template: the role ${summary}`);
 
-export const reportExpectedPrivilegesMissing = (can: string): Finding =>
+export const noExpectedPrivilegesWarning = (summary: string): Finding =>
   warningFinding(
     'rights',
-    `no expected privileges were specified to compare with; the role ${can}`,
+    `no expected privileges were specified to compare with; the role ${summary}`,
     'Specify the expected privileges with --setup FILE or --expect.',
   );
 

@@ -2,11 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { DatabaseSession, DatabaseRow } from '../drivers/driver-interface.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding } from '../../core/diagnostic-finding.ts';
-import {
-  matchingPrivilegesFinding,
-  type DatabaseRoleTemplateName,
-  reportExpectedPrivilegesMissing,
-} from './privileges.ts';
+import { matchingPrivilegesFinding, type DatabaseRoleTemplateName, noExpectedPrivilegesWarning } from './privileges.ts';
 
 /** The probed privileges of a Redis or Valkey credential. */
 interface RedisPrivileges {
@@ -23,19 +19,19 @@ interface RedisPrivileges {
  */
 async function probeRedisPrivileges(session: DatabaseSession): Promise<RedisPrivileges> {
   const key = `quorate-doctor-${randomBytes(6).toString('hex')}`;
-  const powers: Readonly<Record<string, readonly [string, ...string[]]>> = {
+  const adminProbes: Readonly<Record<string, readonly [string, ...string[]]>> = {
     'the @dangerous commands, such as FLUSHALL': ['SWAPDB', '0', '0'],
     "the database's configuration": ['CONFIG GET', 'port'],
     "the database's users": ['ACL USERS'],
   };
-  const held: string[] = [];
-  for (const [power, [command, ...values]] of Object.entries(powers)) {
-    if (await mayRun(session, command, values)) held.push(power);
+  const granted: string[] = [];
+  for (const [privilege, [command, ...values]] of Object.entries(adminProbes)) {
+    if (await mayRun(session, command, values)) granted.push(privilege);
   }
   return {
     reads: await mayRun(session, 'GET', [key]),
     writes: await mayRun(session, 'SET', [key, '', 'XX']),
-    powers: held,
+    powers: granted,
   };
 }
 
@@ -60,15 +56,15 @@ export async function checkRedisPrivileges(
   expectation: DatabaseRoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
   const { reads, writes, powers } = await probeRedisPrivileges(session);
-  const findings: Finding[] = powers.map((power) =>
+  const findings: Finding[] = powers.map((privilege) =>
     errorFinding(
       'power',
-      `the role has access to ${power}, which an application should not have`,
+      `the role has access to ${privilege}, which an application should not have`,
       `${FIX_PREFIX} append -@admin and -@dangerous.`,
     ),
   );
-  const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
-  if (expectation === undefined) return [...findings, reportExpectedPrivilegesMissing(can)];
+  const summary = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
+  if (expectation === undefined) return [...findings, noExpectedPrivilegesWarning(summary)];
   if (!reads)
     findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX_PREFIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
@@ -79,7 +75,7 @@ export async function checkRedisPrivileges(
   if (expectation !== 'read-only' && !writes) {
     findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX_PREFIX} add +@write.`));
   }
-  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, can)];
+  return findings.length > 0 ? findings : [matchingPrivilegesFinding(expectation, summary)];
 }
 
 const FIX_PREFIX = 'Check the ACL rules in the creation statement:';
@@ -102,11 +98,11 @@ export function buildRedisUsernamePattern(roles: readonly string[]): { readonly 
 export async function listRedisUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [users] = await session.query('ACL LIST');
   const [clients] = await session.query('CLIENT LIST');
-  const busy = new Set([...String(clients?.['reply']).matchAll(/ user=(\S+)/g)].map(([, name]) => name));
+  const usersWithSessions = new Set([...String(clients?.['reply']).matchAll(/ user=(\S+)/g)].map(([, name]) => name));
   const lines = Array.isArray(users?.['reply']) ? users['reply'].map(String) : [];
   return lines.map((line) => {
     const [, name = '', state] = line.split(' ');
-    return { name, opens: state === 'on', busy: busy.has(name) };
+    return { name, opens: state === 'on', busy: usersWithSessions.has(name) };
   });
 }
 

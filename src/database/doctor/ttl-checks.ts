@@ -24,7 +24,7 @@ export interface RoleTtls {
 
 /** Checks that the role's TTLs suit a job of `jobLength` seconds. */
 export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: number | undefined): readonly Finding[] {
-  const shown = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
+  const summary = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
   if (defaultTtl === 0 || maxTtl === 0) {
     return [
       warningFinding(
@@ -35,14 +35,14 @@ export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: numbe
     ];
   }
   if (jobLength === undefined)
-    return [okFinding('ttl', `${shown}; use --job-length to check whether that is enough for a job`)];
-  const job = formatDuration(jobLength);
+    return [okFinding('ttl', `${summary}; use --job-length to check whether that is enough for a job`)];
+  const jobDuration = formatDuration(jobLength);
   const findings: Finding[] = [];
   if (defaultTtl > jobLength) {
     findings.push(
       warningFinding(
         'ttl',
-        `the TTL (${formatDuration(defaultTtl)}) is longer than a job (${job}): a crashed job's credential stays valid`,
+        `the TTL (${formatDuration(defaultTtl)}) is longer than a job (${jobDuration}): a crashed job's credential stays valid`,
         'Set a shorter ttl: quorate db exec renews the credential for as long as the job runs.',
       ),
     );
@@ -51,12 +51,12 @@ export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: numbe
     findings.push(
       errorFinding(
         'max-ttl',
-        `the maximum TTL (${formatDuration(maxTtl)}) is shorter than a job (${job}): the job will lose its access`,
+        `the maximum TTL (${formatDuration(maxTtl)}) is shorter than a job (${jobDuration}): the job will lose its access`,
         'Set a longer max-ttl, or split the job.',
       ),
     );
   }
-  return findings.length === 0 ? [okFinding('ttl', `${shown}: suitable for a job of ${job}`)] : findings;
+  return findings.length === 0 ? [okFinding('ttl', `${summary}: suitable for a job of ${jobDuration}`)] : findings;
 }
 
 /** The approximate rate at which a server revokes leases (measured with PostgreSQL on two cores, OpenBao 2.7.2). */
@@ -69,29 +69,29 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
   const stuck = leases.filter((one) => one.stuck);
   const [first] = stuck;
   if (first !== undefined) {
-    const longest = formatDuration(Math.max(...stuck.map(({ ttl }) => -ttl)));
+    const maxOverdue = formatDuration(Math.max(...stuck.map(({ ttl }) => -ttl)));
     findings.push(
       errorFinding(
         'lease',
-        `${formatCount(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${longest} (such as ${first.id})`,
+        `${formatCount(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${maxOverdue} (such as ${first.id})`,
         `Check that the database is up and that the revocation statements handle owned objects; quorate db revoke LEASE shows the error. If the database is permanently gone, run ${getVaultCliName()} lease revoke -force -prefix, and drop the users if it is ever restored.`,
       ),
     );
   }
-  const ends = leases
+  const remainingTtls = leases
     .filter((one) => !one.stuck)
     .map(({ ttl }) => ttl)
     .sort((a, b) => a - b);
-  let most = 0;
-  for (let from = 0, to = 0; to < ends.length; to += 1) {
-    while ((ends[to] ?? 0) - (ends[from] ?? 0) > EXPIRY_WINDOW_SECONDS) from += 1;
-    most = Math.max(most, to - from + 1);
+  let maxPerWindow = 0;
+  for (let from = 0, to = 0; to < remainingTtls.length; to += 1) {
+    while ((remainingTtls[to] ?? 0) - (remainingTtls[from] ?? 0) > EXPIRY_WINDOW_SECONDS) from += 1;
+    maxPerWindow = Math.max(maxPerWindow, to - from + 1);
   }
-  if (most > REVOKED_PER_SECOND * EXPIRY_WINDOW_SECONDS) {
+  if (maxPerWindow > REVOKED_PER_SECOND * EXPIRY_WINDOW_SECONDS) {
     findings.push(
       warningFinding(
         'revocation-rate',
-        `${most} leases expire within one minute, but a server revokes only about ${REVOKED_PER_SECOND} per second: credentials will outlive their leases`,
+        `${maxPerWindow} leases expire within one minute, but a server revokes only about ${REVOKED_PER_SECOND} per second: credentials will outlive their leases`,
         'Have jobs revoke their own credentials (quorate db exec does), request fewer credentials, or set a longer ttl.',
       ),
     );
@@ -112,23 +112,23 @@ export interface TokenLifetime {
 }
 
 /**
- * Measures how much of `wanted` seconds the caller's token can last. A renewable token is renewed for that long, as in
+ * Measures how much of `requiredSeconds` seconds the caller's token can last. A renewable token is renewed for that long, as in
  * `db exec`, because only the server knows its maximum TTL. Returns undefined if the lookup is denied.
  */
 export async function measureOwnTokenLifetime(
-  caller: VaultSession,
-  wanted: number,
+  session: VaultSession,
+  requiredSeconds: number,
   options: VaultRequestOptions,
 ): Promise<TokenLifetime | undefined> {
   try {
-    const data = await lookUpOwnToken(caller, options);
+    const data = await lookUpOwnToken(session, options);
     const ttl = Number(data['ttl'] ?? 0);
     if (ttl === 0) return { name: undefined, seconds: Infinity };
-    if (ttl >= wanted || data['renewable'] !== true) return { name: undefined, seconds: ttl };
-    const body = { increment: `${Math.ceil(wanted)}s` };
-    const reply = await caller.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
-    const { lease_duration: renewed = ttl } = getResponseSection(reply, 'auth');
-    return { name: undefined, seconds: reply.status === 200 ? Number(renewed) : ttl };
+    if (ttl >= requiredSeconds || data['renewable'] !== true) return { name: undefined, seconds: ttl };
+    const body = { increment: `${Math.ceil(requiredSeconds)}s` };
+    const response = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
+    const { lease_duration: renewed = ttl } = getResponseSection(response, 'auth');
+    return { name: undefined, seconds: response.status === 200 ? Number(renewed) : ttl };
   } catch (error) {
     if (isQuorateError(error, 'denied')) return undefined;
     throw error;
@@ -145,11 +145,11 @@ export function checkTokenLifetimes(
   jobLength: number | undefined,
 ): readonly Finding[] {
   // This command's token may come from one of the setup file's auth roles. Do not report it twice.
-  const named = logins.filter((one) => one?.name !== undefined);
-  const isNamed = ({ seconds }: TokenLifetime): boolean =>
-    named.some((one) => one !== undefined && Math.abs(one.seconds - seconds) <= TTL_TOLERANCE_SECONDS);
-  const judged = logins.filter((one) => one === undefined || one.name !== undefined || !isNamed(one));
-  const findings = judged.flatMap((login): readonly Finding[] => {
+  const authRoleTokens = logins.filter((one) => one?.name !== undefined);
+  const matchesAuthRole = ({ seconds }: TokenLifetime): boolean =>
+    authRoleTokens.some((one) => one !== undefined && Math.abs(one.seconds - seconds) <= TTL_TOLERANCE_SECONDS);
+  const distinctTokens = logins.filter((one) => one === undefined || one.name !== undefined || !matchesAuthRole(one));
+  const findings = distinctTokens.flatMap((login): readonly Finding[] => {
     if (login === undefined) {
       return [
         warningFinding(
@@ -158,17 +158,17 @@ export function checkTokenLifetimes(
         ),
       ];
     }
-    const about = login.name === undefined ? 'login-ttl' : createNamedCheckId('login-ttl', login.name);
-    const life = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
+    const checkId = login.name === undefined ? 'login-ttl' : createNamedCheckId('login-ttl', login.name);
+    const lifetime = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
     if (jobLength !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLength) {
-      const text = `the token expires after ${life}, revoking its credentials, but a job takes ${formatDuration(jobLength)}`;
-      return [errorFinding(about, text, 'Set a longer ttl under login in the setup file, or split the job.')];
+      const text = `the token expires after ${lifetime}, revoking its credentials, but a job takes ${formatDuration(jobLength)}`;
+      return [errorFinding(checkId, text, 'Set a longer ttl under login in the setup file, or split the job.')];
     }
     if (jobLength === undefined && login.seconds + TTL_TOLERANCE_SECONDS < defaultTtl) {
-      const text = `the token expires after ${life}, revoking its credentials before the role's TTL of ${formatDuration(defaultTtl)}`;
+      const text = `the token expires after ${lifetime}, revoking its credentials before the role's TTL of ${formatDuration(defaultTtl)}`;
       return [
         warningFinding(
-          about,
+          checkId,
           text,
           'If jobs can outlast the token, set a longer ttl under login in the setup file. Check with --job-length.',
         ),

@@ -107,40 +107,48 @@ export interface DatabaseConnector {
  * contains data.
  */
 export class DatabaseErrorFactory {
-  readonly #at: string;
-  readonly #in: string;
+  readonly #serverLabel: string;
+  readonly #databaseLabel: string;
 
   constructor(system: string, { host, port, database }: DatabaseAddress) {
-    this.#at = `${system} at ${host}:${port}`;
-    this.#in = `${this.#at}, database ${database},`;
+    this.#serverLabel = `${system} at ${host}:${port}`;
+    this.#databaseLabel = `${this.#serverLabel}, database ${database},`;
   }
 
   unreachable(code: unknown, hint: string): QuorateError {
-    const why = typeof code === 'string' ? ` (${code})` : '';
-    return new QuorateError('database-unreachable', `${this.#at} cannot be reached${why}`, { hint });
+    const codeSuffix = typeof code === 'string' ? ` (${code})` : '';
+    return new QuorateError('database-unreachable', `${this.#serverLabel} cannot be reached${codeSuffix}`, { hint });
   }
 
   refused(code: string | number, hint: string): QuorateError {
-    return new QuorateError('database-denied', `${this.#at} refused the login (${code.toString()})`, { hint });
+    return new QuorateError('database-denied', `${this.#serverLabel} refused the login (${code.toString()})`, { hint });
   }
 
   notAllowed(): QuorateError {
-    return new QuorateError('database-denied', `${this.#in} does not allow this user to run that statement`, {
-      hint: "Run quorate db setup FILE --account-sql to see the privileges that the connection's account needs.",
-    });
+    return new QuorateError(
+      'database-denied',
+      `${this.#databaseLabel} does not allow this user to run that statement`,
+      {
+        hint: "Run quorate db setup FILE --account-sql to see the privileges that the connection's account needs.",
+      },
+    );
   }
 
   late(milliseconds: number): QuorateError {
-    const limit = (milliseconds / 1000).toString();
-    return new QuorateError('database-timeout', `${this.#in} did not finish a statement within ${limit} s`, {
-      hint: 'The statement may be waiting for a lock. Check whether it took effect before you continue.',
-    });
+    const seconds = (milliseconds / 1000).toString();
+    return new QuorateError(
+      'database-timeout',
+      `${this.#databaseLabel} did not finish a statement within ${seconds} s`,
+      {
+        hint: 'The statement may be waiting for a lock. Check whether it took effect before you continue.',
+      },
+    );
   }
 
   failed(code: string | number, isReadOnly = false): QuorateError {
     return new QuorateError(
       'database-failed',
-      `${this.#in} failed with ${code.toString()}`,
+      `${this.#databaseLabel} failed with ${code.toString()}`,
       isReadOnly ? { hint: 'The database is read-only or a replica: pass the primary with --target.' } : {},
     );
   }

@@ -53,8 +53,8 @@ export async function openMongodb(
   return {
     async query(command, [database = 'admin'] = []) {
       try {
-        const what = JSON.parse(command) as Readonly<Record<string, unknown>>;
-        return [await client.db(String(database)).command(what)];
+        const document = JSON.parse(command) as Readonly<Record<string, unknown>>;
+        return [await client.db(String(database)).command(document)];
       } catch (error) {
         if (error instanceof MongoNetworkTimeoutError) {
           // Discard the connection and its late response. Do not await `close`, which would also wait for the server.

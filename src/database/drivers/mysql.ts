@@ -87,22 +87,22 @@ function connectSocketWithHost({ host, port }: DatabaseAddress): Socket {
   return Object.assign(connectSocket(port, host).setNoDelay(true), { _host: host });
 }
 
-function createSession(connection: mysql.Connection, errors: DatabaseErrorFactory, limit: number): DatabaseSession {
-  const ask = (sql: string, values: readonly unknown[] = []): Promise<[mysql.QueryResult, mysql.FieldPacket[]]> =>
-    connection.query({ sql, values: [...values], timeout: getClientTimeoutMs(limit) });
-  let settled = false;
+function createSession(connection: mysql.Connection, errors: DatabaseErrorFactory, timeoutMs: number): DatabaseSession {
+  const runQuery = (sql: string, values: readonly unknown[] = []): Promise<[mysql.QueryResult, mysql.FieldPacket[]]> =>
+    connection.query({ sql, values: [...values], timeout: getClientTimeoutMs(timeoutMs) });
+  let isConfigured = false;
   return {
     async query(sql, values = []) {
       try {
-        if (!settled) await ask(buildSessionSettingsSql(limit));
-        settled = true;
-        const [rows] = await ask(sql, values);
+        if (!isConfigured) await runQuery(buildSessionSettingsSql(timeoutMs));
+        isConfigured = true;
+        const [rows] = await runQuery(sql, values);
         return Array.isArray(rows) ? (rows as unknown as readonly DatabaseRow[]) : [];
       } catch (error) {
         const { errno, code } = error as { readonly errno?: unknown; readonly code?: unknown };
         // Discard the connection, so that a late response is never read.
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') connection.destroy();
-        if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || TIMEOUT_CODES.has(Number(errno))) throw errors.late(limit);
+        if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || TIMEOUT_CODES.has(Number(errno))) throw errors.late(timeoutMs);
         if (PRIVILEGE_DENIED_CODES.has(Number(errno))) throw errors.notAllowed();
         throw translateError(error, errors);
       }
@@ -118,8 +118,8 @@ function createSession(connection: mysql.Connection, errors: DatabaseErrorFactor
  * backslashes, which is wrong under NO_BACKSLASH_ESCAPES. It also limits lock waits and, in MariaDB, the whole
  * statement's duration.
  */
-function buildSessionSettingsSql(limit: number): string {
-  const seconds = limit / 1000;
+function buildSessionSettingsSql(timeoutMs: number): string {
+  const seconds = timeoutMs / 1000;
   return `SET SESSION sql_mode = '', lock_wait_timeout = ${Math.ceil(seconds)} /*M! , max_statement_time = ${seconds} */`;
 }
 

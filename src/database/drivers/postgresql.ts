@@ -78,24 +78,24 @@ export async function openPostgresql(
   }
 }
 
-function createSession(client: pg.Client, target: DatabaseAddress, limit: number): DatabaseSession {
-  let limited = false;
+function createSession(client: pg.Client, target: DatabaseAddress, timeoutMs: number): DatabaseSession {
+  let isTimeoutSet = false;
   return {
     async query(sql, values = []) {
       try {
         // Not set at login, because poolers reject unknown startup parameters.
-        if (!limited) await client.query(`SET statement_timeout = ${limit}`);
-        limited = true;
+        if (!isTimeoutSet) await client.query(`SET statement_timeout = ${timeoutMs}`);
+        isTimeoutSet = true;
         const { rows } = await client.query<DatabaseRow>(sql, [...values]);
         return rows;
       } catch (error) {
         if (isQueryTimeout(error)) {
           // Discard the connection, so that a late response is never read.
           client.connection.stream.destroy();
-          throw createErrorFactory(target).late(limit);
+          throw createErrorFactory(target).late(timeoutMs);
         }
         const { code } = error as { readonly code?: unknown };
-        if (code === CANCELLED) throw createErrorFactory(target).late(limit);
+        if (code === CANCELLED) throw createErrorFactory(target).late(timeoutMs);
         if (code === INSUFFICIENT_PRIVILEGE) throw createErrorFactory(target).notAllowed();
         throw translateError(error, target);
       }
@@ -124,14 +124,15 @@ const createErrorFactory = (target: DatabaseAddress): DatabaseErrorFactory =>
 function translateError(error: unknown, target: DatabaseAddress): QuorateError {
   const errors = createErrorFactory(target);
   const code = (error as { readonly code?: unknown }).code;
-  const isPoolers = code === '08P01' && error instanceof Error && POOLER_LOGIN_DENIED_PATTERN.test(error.message);
-  if (typeof code !== 'string' || !SQLSTATE.test(code) || (UNAVAILABLE_STATES.test(code) && !isPoolers)) {
+  const isPoolerLoginDenied =
+    code === '08P01' && error instanceof Error && POOLER_LOGIN_DENIED_PATTERN.test(error.message);
+  if (typeof code !== 'string' || !SQLSTATE.test(code) || (UNAVAILABLE_STATES.test(code) && !isPoolerLoginDenied)) {
     return errors.unreachable(
       code,
       code === TOO_MANY_CONNECTIONS ? CONNECTION_LIMIT_HINT : connectionFailureHint(error),
     );
   }
-  if (!LOGIN_DENIED_STATES.test(code) && !isPoolers) return errors.failed(code, code === READ_ONLY);
+  if (!LOGIN_DENIED_STATES.test(code) && !isPoolerLoginDenied) return errors.failed(code, code === READ_ONLY);
   // The credential itself was not checked. If the server's messages are in another language, the general hint applies.
   if (error instanceof Error && error.message.includes('valid client certificate')) {
     const { host, port } = target;
@@ -164,28 +165,28 @@ export async function isPostgresqlCertificateTrusted(target: DatabaseAddress): P
   if (target.engine !== 'postgresql') return undefined;
   const ssl = await buildDatabaseTlsOptions(target);
   if (ssl === undefined) return undefined;
-  const wire = new pg.Connection({ ssl }) as DriverConnection;
-  const timer = setTimeout(() => wire.emit('end'), HANDSHAKE_TIMEOUT_MS);
+  const connection = new pg.Connection({ ssl }) as DriverConnection;
+  const timer = setTimeout(() => connection.emit('end'), HANDSHAKE_TIMEOUT_MS);
   try {
     return await new Promise((resolve) => {
-      wire.on('error', (error) => {
+      connection.on('error', (error) => {
         resolve(isUntrustedCaError(error) ? false : isHostnameMismatchError(error) ? true : undefined);
       });
-      wire.on('end', () => {
+      connection.on('end', () => {
         resolve(undefined);
       });
-      wire.on('connect', () => {
-        wire.requestSsl();
+      connection.on('connect', () => {
+        connection.requestSsl();
       });
-      wire.on('sslconnect', () => {
-        wire.stream.once('secureConnect', () => {
+      connection.on('sslconnect', () => {
+        connection.stream.once('secureConnect', () => {
           resolve(true);
         });
       });
-      wire.connect(target.port, target.host);
+      connection.connect(target.port, target.host);
     });
   } finally {
     clearTimeout(timer);
-    wire.stream.destroy();
+    connection.stream.destroy();
   }
 }

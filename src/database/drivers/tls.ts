@@ -10,16 +10,16 @@ import type { DatabaseAddress } from './driver-interface.ts';
  * @throws QuorateError `file-missing`, `file-invalid` for the CA file.
  */
 export async function buildDatabaseTlsOptions(target: DatabaseAddress): Promise<ConnectionOptions | undefined> {
-  const { tls, caFile, authority, host, clientCertificate: own } = target;
+  const { tls, caFile, authority, host, clientCertificate: certificateFiles } = target;
   if (tls === 'disable' || host.startsWith('/')) return undefined;
-  const shown = own === undefined ? {} : await clientOptions(own);
-  if (tls === 'prefer' || tls === 'require') return { rejectUnauthorized: false, ...shown };
+  const certificateOptions = certificateFiles === undefined ? {} : await clientOptions(certificateFiles);
+  if (tls === 'prefer' || tls === 'require') return { rejectUnauthorized: false, ...certificateOptions };
   const ca = caFile === undefined ? (authority ?? [...loadDefaultCaCertificates()]) : await readCertificates(caFile);
   return {
     rejectUnauthorized: true,
     minVersion: 'TLSv1.2',
     ca,
-    ...shown,
+    ...certificateOptions,
     ...(tls === 'verify-ca' ? { checkServerIdentity: () => undefined } : {}),
   };
 }

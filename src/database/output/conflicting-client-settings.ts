@@ -27,10 +27,10 @@ const CONFLICTING_VARIABLES: readonly { readonly to: readonly string[]; readonly
 const URL_OVERRIDING_VARIABLES = ['PGHOSTADDR', 'PGSERVICE', 'PGSERVICEFILE'];
 
 /** Lists the caller's variables that would override a database credential's. */
-export function listConflictingDatabaseVariables(own: ReadonlyMap<string, string>): readonly string[] {
-  const hasUrl = [...own.values()].some((value) => value.startsWith('postgresql://'));
+export function listConflictingDatabaseVariables(credentialVariables: ReadonlyMap<string, string>): readonly string[] {
+  const hasUrl = [...credentialVariables.values()].some((value) => value.startsWith('postgresql://'));
   return [
-    ...CONFLICTING_VARIABLES.flatMap(({ to, are }) => (to.some((name) => own.has(name)) ? are : [])),
+    ...CONFLICTING_VARIABLES.flatMap(({ to, are }) => (to.some((name) => credentialVariables.has(name)) ? are : [])),
     ...(hasUrl ? URL_OVERRIDING_VARIABLES : []),
   ];
 }
@@ -60,10 +60,14 @@ export async function assertNoConflictingMyCnf(
   if (text.split('\n').some(setsConnectionOption)) throw myCnfConflictError('sets user, host or TLS options');
 }
 
-function myCnfConflictError(what: string): QuorateError {
-  return new QuorateError('environment-hostile', `~/.my.cnf takes precedence over the job's option file, and ${what}`, {
-    hint: 'Rename ~/.my.cnf, or run quorate with a different HOME.',
-  });
+function myCnfConflictError(reason: string): QuorateError {
+  return new QuorateError(
+    'environment-hostile',
+    `~/.my.cnf takes precedence over the job's option file, and ${reason}`,
+    {
+      hint: 'Rename ~/.my.cnf, or run quorate with a different HOME.',
+    },
+  );
 }
 
 /**

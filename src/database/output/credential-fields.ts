@@ -164,20 +164,20 @@ export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseAddre
   const { engine, tls, caFile } = target;
   if (engine === 'redis') {
     const { host, port, database } = target;
-    const login = `${percentEncode(fields.username)}:${percentEncode(fields.password)}`;
-    return `${tls === 'disable' ? 'redis' : 'rediss'}://${login}@${urlHost(host)}:${port}/${database}`;
+    const userInfo = `${percentEncode(fields.username)}:${percentEncode(fields.password)}`;
+    return `${tls === 'disable' ? 'redis' : 'rediss'}://${userInfo}@${urlHost(host)}:${port}/${database}`;
   }
   if (engine === 'mongodb') return `${buildUrlWithoutQuery(fields, target)}?${mongodbOptions(target)}`;
-  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
+  const caParameter = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'mysql')
-    return `${buildUrlWithoutQuery(fields, target)}?ssl-mode=${toMysqlSslMode(tls)}${authority('ssl-ca')}${mysql2Tls(target)}`;
+    return `${buildUrlWithoutQuery(fields, target)}?ssl-mode=${toMysqlSslMode(tls)}${caParameter('ssl-ca')}${mysql2Tls(target)}`;
   const sessions = target.sessions === undefined ? '' : `&target_session_attrs=${percentEncode(target.sessions)}`;
-  return `${buildUrlWithoutQuery(fields, target)}?sslmode=${tls}${authority('sslrootcert')}${sessions}`;
+  return `${buildUrlWithoutQuery(fields, target)}?sslmode=${tls}${caParameter('sslrootcert')}${sessions}`;
 }
 
 function buildUrlWithoutQuery({ username, password }: CredentialFields, target: DatabaseAddress): string {
-  const at = `${formatUrlHosts(target)}/${percentEncode(target.database)}`;
-  return `${target.engine}://${percentEncode(username)}:${percentEncode(password)}@${at}`;
+  const hostsAndDatabase = `${formatUrlHosts(target)}/${percentEncode(target.database)}`;
+  return `${target.engine}://${percentEncode(username)}:${percentEncode(password)}@${hostsAndDatabase}`;
 }
 
 const formatUrlHosts = (target: DatabaseAddress): string =>
@@ -218,20 +218,20 @@ function readInlineCa(file: string): string | undefined {
 function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
   const accept = tls === 'require' ? 'accept_invalid_certs' : 'strict';
-  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
+  const caParameter = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'redis' || engine === 'mongodb') throw unsupportedUrlError('Prisma');
   if (listDatabaseHosts(target).length > 1) {
     throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
       hint: 'Pass a single host with --target. The credential was revoked.',
     });
   }
-  const start = buildUrlWithoutQuery(fields, target);
+  const baseUrl = buildUrlWithoutQuery(fields, target);
   if (engine === 'postgresql') {
-    if (tls === 'disable' || tls === 'prefer') return `${start}?sslmode=${tls}`;
-    return `${start}?sslmode=require&sslaccept=${accept}${authority('sslcert')}${authority('sslrootcert')}`;
+    if (tls === 'disable' || tls === 'prefer') return `${baseUrl}?sslmode=${tls}`;
+    return `${baseUrl}?sslmode=require&sslaccept=${accept}${caParameter('sslcert')}${caParameter('sslrootcert')}`;
   }
-  if (tls === 'disable' || tls === 'prefer') return start;
-  return `${start}?ssl=true&sslaccept=${accept}${authority('sslcert')}`;
+  if (tls === 'disable' || tls === 'prefer') return baseUrl;
+  return `${baseUrl}?ssl=true&sslaccept=${accept}${caParameter('sslcert')}`;
 }
 
 /**
@@ -244,9 +244,9 @@ function jdbcUrl(target: DatabaseAddress): string {
   if (engine === 'redis' || engine === 'mongodb') throw unsupportedUrlError('JDBC');
   if (host.startsWith('/')) throw unsupportedByJdbcError('sockets');
   if (engine === 'mysql') return mariadbUrl(target);
-  const authority = caFile === undefined ? '' : `&sslrootcert=${percentEncode(caFile)}`;
+  const caParameter = caFile === undefined ? '' : `&sslrootcert=${percentEncode(caFile)}`;
   const type = Object.hasOwn(SERVER_TYPES, sessions) ? `&targetServerType=${SERVER_TYPES[sessions] ?? ''}` : '';
-  return `jdbc:postgresql://${formatUrlHosts(target)}/${percentEncode(database)}?sslmode=${tls}${authority}${type}`;
+  return `jdbc:postgresql://${formatUrlHosts(target)}/${percentEncode(database)}?sslmode=${tls}${caParameter}${type}`;
 }
 
 /** Maps libpq's target_session_attrs to pgjdbc's targetServerType. */
@@ -267,9 +267,9 @@ function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): str
   if (tls === 'prefer') throw unsupportedByJdbcError('the TLS mode prefer');
   if (database.includes('?')) throw unsupportedByJdbcError('a ? in a database name');
   if (caFile?.includes('&') === true) throw unsupportedByJdbcError('an & in a file name');
-  const authority = caFile === undefined ? '' : `&serverSslCert=${caFile}`;
+  const caParameter = caFile === undefined ? '' : `&serverSslCert=${caFile}`;
   const mode = tls === 'require' ? 'trust' : tls;
-  return `jdbc:mariadb://${urlHost(host)}:${port}/${database}?sslMode=${mode}${authority}`;
+  return `jdbc:mariadb://${urlHost(host)}:${port}/${database}?sslMode=${mode}${caParameter}`;
 }
 
 function unsupportedUrlError(kind: string): QuorateError {
@@ -278,8 +278,8 @@ function unsupportedUrlError(kind: string): QuorateError {
   });
 }
 
-function unsupportedByJdbcError(what: string): QuorateError {
-  return new QuorateError('usage', `this database's JDBC driver does not support ${what}`, {
+function unsupportedByJdbcError(feature: string): QuorateError {
+  return new QuorateError('usage', `this database's JDBC driver does not support ${feature}`, {
     hint: 'Pass the address with --target, with sslmode=verify-full, require or disable, or choose another format. The credential was revoked.',
   });
 }
@@ -290,14 +290,14 @@ function urlHost(host: string): string {
 }
 
 export function toMysqlSslMode(tls: DatabaseAddress['tls']): string {
-  const words = {
+  const modes = {
     'disable': 'DISABLED',
     'prefer': 'PREFERRED',
     'require': 'REQUIRED',
     'verify-ca': 'VERIFY_CA',
     'verify-full': 'VERIFY_IDENTITY',
   };
-  return words[tls];
+  return modes[tls];
 }
 
 /** Encodes everything except RFC 3986's unreserved characters, because libraries differ in what else they accept. */
@@ -309,8 +309,8 @@ export function percentEncode(text: string): string {
 }
 
 /** Returns the error for a value that a format cannot represent. quorate never alters the value to fit. */
-export function unrepresentableValueError(what: string, character: string): QuorateError {
-  return new QuorateError('usage', `the credential contains ${character}, which ${what} cannot represent`, {
+export function unrepresentableValueError(format: string, character: string): QuorateError {
+  return new QuorateError('usage', `the credential contains ${character}, which ${format} cannot represent`, {
     hint: 'Choose another format: json and yaml can represent any value. The credential was revoked.',
   });
 }
@@ -392,10 +392,10 @@ export function assertOutputOptionsMatchDatabase(
       listOptionsForEngine(KIND_ENGINES, engine).filter((one) => one.startsWith(`${option} `)),
     );
   }
-  const fits = listOptionsForEngine(PRESET_ENGINES, engine);
-  if (hasNames || presets.length === 0 || presets.some((one) => fits.includes(one))) return;
+  const supportedPresets = listOptionsForEngine(PRESET_ENGINES, engine);
+  if (hasNames || presets.length === 0 || presets.some((one) => supportedPresets.includes(one))) return;
   const options = (names: readonly string[]): readonly string[] => names.map((one) => `--preset ${one}`);
-  throw inapplicableOptionError(options(presets).join(' '), engine, options(fits));
+  throw inapplicableOptionError(options(presets).join(' '), engine, options(supportedPresets));
 }
 
 const listOptionsForEngine = (
@@ -403,8 +403,16 @@ const listOptionsForEngine = (
   engine: DatabaseEngine,
 ): readonly string[] => Object.keys(table).filter((one) => table[one]?.includes(engine) === true);
 
-function inapplicableOptionError(what: string, engine: DatabaseEngine, others: readonly string[]): QuorateError {
-  return new QuorateError('usage', `${what} does not apply to this role's database, which is ${ENGINE_NAMES[engine]}`, {
-    hint: `Omit the option, or use one of ${others.join(', ')}.`,
-  });
+function inapplicableOptionError(
+  option: string,
+  engine: DatabaseEngine,
+  alternatives: readonly string[],
+): QuorateError {
+  return new QuorateError(
+    'usage',
+    `${option} does not apply to this role's database, which is ${ENGINE_NAMES[engine]}`,
+    {
+      hint: `Omit the option, or use one of ${alternatives.join(', ')}.`,
+    },
+  );
 }

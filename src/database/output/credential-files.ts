@@ -23,8 +23,8 @@ export async function createCredentialFolder(
   env: Readonly<Record<string, string | undefined>>,
   warn?: (message: string) => void,
 ): Promise<CredentialFolder> {
-  const place = await PrivateFolder.make(env, warn);
-  const folder = place.path;
+  const privateFolder = await PrivateFolder.make(env, warn);
+  const folder = privateFolder.path;
   // MySQL and MariaDB clients look for this exact name in the MYSQL_HOME folder.
   const pathFor = (kind: CredentialFileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
   return {
@@ -49,7 +49,7 @@ export async function createCredentialFolder(
       await writeNewFile(file, Buffer.from(pem));
       return file;
     },
-    remove: () => place.remove(),
+    remove: () => privateFolder.remove(),
   };
 }
 

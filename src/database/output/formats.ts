@@ -47,7 +47,7 @@ export function renderCredentialText(
   }
 }
 
-const joinLines = (all: readonly string[]): string => all.map((line) => `${line}\n`).join('');
+const joinLines = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');
 
 function requireTarget({ target }: CredentialFields): NonNullable<CredentialFields['target']> {
   if (target !== undefined) return target;
@@ -89,9 +89,9 @@ function gitlabValue(value: string): string {
 function githubBlock(name: string, value: string): string {
   // The runner also treats a lone carriage return as a line ending.
   if (value.includes('\r')) throw unrepresentableValueError("GitHub's environment file", 'a carriage return');
-  let mark = 'QUORATE';
-  while (value.split('\n').includes(mark)) mark += '_';
-  return `${name}<<${mark}\n${value}\n${mark}\n`;
+  let delimiter = 'QUORATE';
+  while (value.split('\n').includes(delimiter)) delimiter += '_';
+  return `${name}<<${delimiter}\n${value}\n${delimiter}\n`;
 }
 
 /**
@@ -101,10 +101,10 @@ function githubBlock(name: string, value: string): string {
 function pgpass(fields: CredentialFields): readonly string[] {
   const target = requireTarget(fields);
   const { database } = target;
-  const places = listDatabaseHosts(target).flatMap(({ host, port }) =>
+  const endpoints = listDatabaseHosts(target).flatMap(({ host, port }) =>
     (host.startsWith('/') ? [host, 'localhost'] : [host]).map((name) => [name, port] as const),
   );
-  return places.map(([name, port]) => {
+  return endpoints.map(([name, port]) => {
     const parts = [name, port.toString(), database === '' ? '*' : database, fields.username, fields.password];
     if (parts.some((part) => /[\r\n\0]/.test(part))) throw unrepresentableValueError('a pgpass file', 'a newline');
     return parts.map((part) => part.replaceAll(/[\\:]/g, '\\$&')).join(':');
@@ -138,7 +138,7 @@ function pgService(fields: CredentialFields): string {
 /** Renders an option file for MySQL and MariaDB clients, and for drivers that read one. */
 function myCnf(fields: CredentialFields): string {
   const { target, username, password } = fields;
-  const place: readonly string[] =
+  const addressLines: readonly string[] =
     target === undefined
       ? []
       : [
@@ -147,7 +147,7 @@ function myCnf(fields: CredentialFields): string {
             : [`host=${optionQuote(target.host)}`, `port=${target.port}`, 'protocol=tcp']),
           ...tlsOptions(target),
         ];
-  return joinLines(['[client]', `user=${optionQuote(username)}`, `password=${optionQuote(password)}`, ...place]);
+  return joinLines(['[client]', `user=${optionQuote(username)}`, `password=${optionQuote(password)}`, ...addressLines]);
 }
 
 /**
@@ -176,12 +176,12 @@ function optionQuote(value: string): string {
 function tlsOptions({ tls, caFile, host }: NonNullable<CredentialFields['target']>): readonly string[] {
   if (host.startsWith('/')) return [];
   if (tls === 'disable') return ['loose-skip-ssl'];
-  const checks = tls === 'verify-full' || tls === 'verify-ca';
+  const verifies = tls === 'verify-full' || tls === 'verify-ca';
   return [
     ...(tls === 'prefer' ? [] : ['loose-ssl']),
-    ...(checks ? [`loose-ssl-mode=${toMysqlSslMode(tls)}`] : []),
+    ...(verifies ? [`loose-ssl-mode=${toMysqlSslMode(tls)}`] : []),
     ...(caFile === undefined || tls === 'prefer' ? [] : [`ssl-ca=${optionQuote(caFile)}`]),
     '[client-mariadb]',
-    `ssl-verify-server-cert=${checks ? '1' : '0'}`,
+    `ssl-verify-server-cert=${verifies ? '1' : '0'}`,
   ];
 }

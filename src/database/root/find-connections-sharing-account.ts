@@ -28,38 +28,38 @@ interface ConnectionSearchResult {
  * @throws QuorateError from a request.
  */
 export async function findConnectionsSharingDatabaseAccount(
-  caller: VaultRequester,
+  requester: VaultRequester,
   { mount, name, username }: DatabaseConnectionConfig,
   options: VaultRequestOptions,
 ): Promise<ConnectionSearchResult> {
   const found: SameAccountConnection[] = [];
   const unseen: string[] = [];
   const read = async (method: 'GET' | 'LIST', path: string): Promise<ResponseFields | undefined> => {
-    const reply = await caller.request(method, path, undefined, options);
-    if (reply.status === 200) return getResponseData(reply);
-    if (reply.status !== 404) unseen.push(path);
+    const response = await requester.request(method, path, undefined, options);
+    if (response.status === 200) return getResponseData(response);
+    if (response.status !== 404) unseen.push(path);
     return undefined;
   };
   // The fallback lists only the mounts on which the token has a capability. The others are not searched.
   const mounts = (await read(...apiCall('mounts'))) ?? (await read(...apiCall('readVisibleMounts')))?.['secret'];
-  const engines = Object.entries(mounts ?? {}).flatMap(([path, about]) =>
-    (about as ResponseFields | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
+  const engines = Object.entries(mounts ?? {}).flatMap(([path, mountInfo]) =>
+    (mountInfo as ResponseFields | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
   );
   for (const engine of new Set([mount, ...engines])) {
     const names = (await read('LIST', `${engine}/config`))?.['keys'];
-    for (const one of Array.isArray(names) ? names.map(String) : []) {
-      if (engine === mount && one === name) continue;
-      const details = (await read('GET', `${engine}/config/${one}`))?.['connection_details'] as
+    for (const connectionName of Array.isArray(names) ? names.map(String) : []) {
+      if (engine === mount && connectionName === name) continue;
+      const details = (await read('GET', `${engine}/config/${connectionName}`))?.['connection_details'] as
         | ResponseFields
         | undefined;
       const url = details?.['connection_url'];
       if (typeof url !== 'string' || getAccountName(details?.['username'], url) !== username) continue;
-      found.push({ name: `${engine}/${one}`, target: tryParseConnectionUrl(url) });
+      found.push({ name: `${engine}/${connectionName}`, target: tryParseConnectionUrl(url) });
     }
   }
   // Child namespaces have their own engines, which are not searched.
-  const namespaces = getListKeys(await caller.request(...apiCall('listNamespaces'), undefined, options));
-  unseen.push(...namespaces.map((one) => `the namespace ${one}`));
+  const namespaces = getListKeys(await requester.request(...apiCall('listNamespaces'), undefined, options));
+  unseen.push(...namespaces.map((connectionName) => `the namespace ${connectionName}`));
   return { found, unseen };
 }
 
@@ -68,8 +68,8 @@ export async function findConnectionsSharingDatabaseAccount(
  */
 function getAccountName(username: unknown, url: string): string | undefined {
   if (typeof username === 'string' && username !== '') return username;
-  const [, named] = /^(?:[a-z]+:\/\/)?([^:@/]+)(?::[^@]*)?@/.exec(url) ?? [];
-  return named;
+  const [, urlUsername] = /^(?:[a-z]+:\/\/)?([^:@/]+)(?::[^@]*)?@/.exec(url) ?? [];
+  return urlUsername;
 }
 
 function tryParseConnectionUrl(url: string): DatabaseAddress | undefined {
@@ -82,33 +82,33 @@ function tryParseConnectionUrl(url: string): DatabaseAddress | undefined {
 
 /**
  * Checks that no other connection uses the account, because a new password would lock it out.
- * @param elsewhere names of connections that are known to use another database server.
+ * @param knownSeparate names of connections that are known to use another database server.
  * @throws QuorateError `database-account-unfit` for the first connection that uses, or may use, the account on the same
  * database server.
  */
 export async function assertDatabaseAccountNotShared(
   { mount, name, username, target }: DatabaseConnectionConfig,
-  neighbours: readonly SameAccountConnection[],
-  elsewhere: readonly string[],
+  otherConnections: readonly SameAccountConnection[],
+  knownSeparate: readonly string[],
 ): Promise<void> {
-  for (const other of neighbours) {
-    const known = target !== undefined && other.target !== undefined;
-    const sameness: ServerMatch = known ? await detectSameDatabaseServer(target, other.target) : 'unknown';
-    if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
-    const own =
+  for (const other of otherConnections) {
+    const hasAddresses = target !== undefined && other.target !== undefined;
+    const match: ServerMatch = hasAddresses ? await detectSameDatabaseServer(target, other.target) : 'unknown';
+    if (match === 'other' || (match === 'unknown' && knownSeparate.includes(other.name))) continue;
+    const separateAccountHint =
       'Give one of the connections a separate database account: change the admin setting in its setup file, run the SQL that quorate db setup FILE --account-sql prints, then run quorate db setup FILE --new-password.';
-    if (sameness === 'same') {
+    if (match === 'same') {
       throw new QuorateError(
         'database-account-unfit',
         `the connection ${other.name} uses the account ${username} at the same database server, and would be locked out`,
-        { hint: own },
+        { hint: separateAccountHint },
       );
     }
     throw new QuorateError(
       'database-account-unfit',
       `the connection ${other.name} also uses an account named ${username}; cannot determine whether it is on the same database server as ${mount}/${name}`,
       {
-        hint: `If that connection uses another database server, add --other-database ${other.name}. Otherwise the rotation would lock it out. ${own}`,
+        hint: `If that connection uses another database server, add --other-database ${other.name}. Otherwise the rotation would lock it out. ${separateAccountHint}`,
       },
     );
   }
@@ -126,23 +126,27 @@ const resolveLocally: Resolve = async (host) =>
 
 /** Determines whether two addresses used by one machine refer to the same database server, however they are spelled. */
 export async function detectSameDatabaseServer(
-  one: ServerAddress,
-  two: ServerAddress,
+  firstServer: ServerAddress,
+  secondServer: ServerAddress,
   resolve: Resolve = resolveLocally,
 ): Promise<ServerMatch> {
-  if (one.engine !== two.engine) return 'other';
+  if (firstServer.engine !== secondServer.engine) return 'other';
   // A MySQL socket has no port.
-  const hasPorts = one.engine === 'postgresql' || !(one.host.startsWith('/') || two.host.startsWith('/'));
-  if (hasPorts && one.port !== two.port) return 'other';
-  const [first, second] = [normaliseHost(one.host), normaliseHost(two.host)];
-  if (first === second) return 'same';
-  const [here, there] = [isLocal(first), isLocal(second)];
-  if (here && there) return 'same';
+  const hasPorts =
+    firstServer.engine === 'postgresql' || !(firstServer.host.startsWith('/') || secondServer.host.startsWith('/'));
+  if (hasPorts && firstServer.port !== secondServer.port) return 'other';
+  const [firstHost, secondHost] = [normaliseHost(firstServer.host), normaliseHost(secondServer.host)];
+  if (firstHost === secondHost) return 'same';
+  const [isFirstLocal, isSecondLocal] = [isLocal(firstHost), isLocal(secondHost)];
+  if (isFirstLocal && isSecondLocal) return 'same';
   // The connecting machine may also reach itself under another name.
-  if (here || there) return 'unknown';
-  const [some, others] = await Promise.all([resolveAddresses(first, resolve), resolveAddresses(second, resolve)]);
-  if (some.some((address) => others.includes(address))) return 'same';
-  return some.length === 0 || others.length === 0 ? 'unknown' : 'other';
+  if (isFirstLocal || isSecondLocal) return 'unknown';
+  const [firstAddresses, secondAddresses] = await Promise.all([
+    resolveAddresses(firstHost, resolve),
+    resolveAddresses(secondHost, resolve),
+  ]);
+  if (firstAddresses.some((address) => secondAddresses.includes(address))) return 'same';
+  return firstAddresses.length === 0 || secondAddresses.length === 0 ? 'unknown' : 'other';
 }
 
 const normaliseHost = (host: string): string => host.toLowerCase().replace(/\.$/, '');
@@ -150,7 +154,7 @@ const normaliseHost = (host: string): string => host.toLowerCase().replace(/\.$/
 const isLocal = (host: string): boolean => host.startsWith('/') || isLoopbackHost(host);
 
 async function resolveAddresses(host: string, resolve: Resolve): Promise<readonly string[]> {
-  const found = isIP(host) === 0 ? await resolve(host) : [host];
+  const addresses = isIP(host) === 0 ? await resolve(host) : [host];
   // Normalise IPv6 addresses, which have many spellings.
-  return found.map((one) => (isIP(one) === 6 ? new URL(`http://[${one}]`).hostname : one));
+  return addresses.map((one) => (isIP(one) === 6 ? new URL(`http://[${one}]`).hostname : one));
 }

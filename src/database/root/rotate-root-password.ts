@@ -73,7 +73,7 @@ const REPLICATION_WAIT_MS = 3_000;
 export async function rotateDatabaseRootPassword(request: RotateRequest): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
   await second.check();
-  const before = await second.sessions();
+  const sessionsBefore = await second.sessions();
   if ((await testVaultLogin(request, { signal })) === 'refused') {
     say(
       `The database rejects the server's stored password for ${connection.username}: the current password was lost before this run.`,
@@ -82,16 +82,17 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
   }
   // Each peer has its own database sessions (OpenBao 2.7.2).
   await caller.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
-  await assertNoOtherSessions(request, before);
+  await assertNoOtherSessions(request, sessionsBefore);
   await verifyVaultCanIssue(request);
-  const oldBefore = await testOldPassword(request);
-  if (oldBefore === 'unknown') {
+  const oldPasswordBefore = await testOldPassword(request);
+  if (oldPasswordBefore === 'unknown') {
     throw new QuorateError('database-unreachable', 'could not check whether the old password works');
   }
-  if (oldBefore === 'refused') say('The old password you gave is not the current password: the database rejects it.');
+  if (oldPasswordBefore === 'refused')
+    say('The old password you gave is not the current password: the database rejects it.');
   await request.agree();
-  const fault = await requestRotation(request);
-  return determineOutcome(request, fault, oldBefore === 'accepted');
+  const rotationError = await requestRotation(request);
+  return determineOutcome(request, rotationError, oldPasswordBefore === 'accepted');
 }
 
 /**
@@ -102,10 +103,10 @@ async function requestRotation({ caller, connection, signal }: RotateRequest): P
   const path = `${connection.mount}/rotate-root/${connection.name}`;
   const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT_MS };
   try {
-    const reply = await caller.request('POST', path, {}, options);
-    if (reply.status < 300) return undefined;
-    if (reply.status < 500) throw databaseEngineError(`POST ${path}`, reply, ADMIN_POLICY_HINT);
-    return databaseEngineError(`POST ${path}`, reply);
+    const response = await caller.request('POST', path, {}, options);
+    if (response.status < 300) return undefined;
+    if (response.status < 500) throw databaseEngineError(`POST ${path}`, response, ADMIN_POLICY_HINT);
+    return databaseEngineError(`POST ${path}`, response);
   } catch (error) {
     if (isNoResponseError(error)) return error as QuorateError;
     throw error;
@@ -118,32 +119,40 @@ const ADMIN_POLICY_HINT =
 /** Determines which password is valid, regardless of Vault's response to the rotation. */
 async function determineOutcome(
   request: RotateRequest,
-  fault: QuorateError | undefined,
-  oldWasLive: boolean,
+  rotationError: QuorateError | undefined,
+  wasOldPasswordValid: boolean,
 ): Promise<RootRotationResult> {
   const { say } = request;
-  if (fault !== undefined) say(`The rotation failed: ${fault.message}. Checking which password works ...`);
+  if (rotationError !== undefined)
+    say(`The rotation failed: ${rotationError.message}. Checking which password works ...`);
   if ((await waitForLogin(request)) === 'refused') {
     say('The database has a new password, but the Vault server did not store it.');
-    return repair(request, oldWasLive ? 'refused' : 'refused-before');
+    return repair(request, wasOldPasswordValid ? 'refused' : 'refused-before');
   }
-  const old = await testOldPassword(request);
-  if (old === 'accepted') {
-    const why = fault === undefined ? 'the server reported success' : fault.message;
-    throw new QuorateError('server-error', `the password was not rotated, the old one still works: ${why}`, {
+  const oldPasswordResult = await testOldPassword(request);
+  if (oldPasswordResult === 'accepted') {
+    const cause = rotationError === undefined ? 'the server reported success' : rotationError.message;
+    throw new QuorateError('server-error', `the password was not rotated, the old one still works: ${cause}`, {
       hint: 'Nothing has changed. Fix the cause, then run the command again.',
     });
   }
   // Vault can log in, but without a previously valid old password to test, it is unknown which password it uses.
-  if (fault !== undefined && !(oldWasLive && old === 'refused')) {
-    throw new QuorateError('outcome-unknown', `it is not known whether the password was rotated: ${fault.message}`, {
-      hint: 'Vault can still log in to the database. Run the command again: a second rotation is safe.',
-    });
+  if (rotationError !== undefined && !(wasOldPasswordValid && oldPasswordResult === 'refused')) {
+    throw new QuorateError(
+      'outcome-unknown',
+      `it is not known whether the password was rotated: ${rotationError.message}`,
+      {
+        hint: 'Vault can still log in to the database. Run the command again: a second rotation is safe.',
+      },
+    );
   }
-  return finish(request, 'rotated', oldWasLive);
+  return finish(request, 'rotated', wasOldPasswordValid);
 }
 
-async function repair(request: RotateRequest, old: 'refused' | 'refused-before'): Promise<RootRotationResult> {
+async function repair(
+  request: RotateRequest,
+  oldPasswordResult: 'refused' | 'refused-before',
+): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
   await request.agreeRepair();
   const password = generatePassword();
@@ -169,7 +178,7 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
       },
     );
   }
-  return finish(request, 'repaired', old === 'refused');
+  return finish(request, 'repaired', oldPasswordResult === 'refused');
 }
 
 /**
@@ -190,14 +199,14 @@ async function storePasswordInVault({ caller, connection }: RotateRequest, passw
   const body = { password, verify_connection: true };
   // Not cancellable: the database already has the password, and it is lost unless Vault stores it.
   const options = { timeout: REQUEST_TIMEOUT_MS, repeatable: true };
-  const reply = await caller.request('POST', path, body, options).catch((error: unknown) => {
+  const response = await caller.request('POST', path, body, options).catch((error: unknown) => {
     if (isNoResponseError(error)) return undefined;
     throw error;
   });
-  if (reply !== undefined && reply.status >= 400 && reply.status < 500) {
+  if (response !== undefined && response.status >= 400 && response.status < 500) {
     throw databaseEngineError(
       `POST ${path}`,
-      reply,
+      response,
       `${ADMIN_POLICY_HINT} Run the command again: it first checks which password works.`,
     );
   }
@@ -206,22 +215,23 @@ async function storePasswordInVault({ caller, connection }: RotateRequest, passw
 async function finish(
   request: RotateRequest,
   outcome: RootRotationResult['outcome'],
-  oldWasLive: boolean,
+  wasOldPasswordValid: boolean,
 ): Promise<RootRotationResult> {
   const { connection } = request;
   await verifyVaultCanIssue(request);
-  const old = await testOldPassword(request);
-  if (old === 'accepted') {
+  const oldPasswordResult = await testOldPassword(request);
+  if (oldPasswordResult === 'accepted') {
     throw new QuorateError('server-error', 'the old password still works', {
       hint: 'Check whether the database account is defined for several hosts (user@host): each has a separate password.',
     });
   }
-  if (old === 'unknown') {
+  if (oldPasswordResult === 'unknown') {
     throw new QuorateError('outcome-unknown', 'could not check whether the old password is rejected', {
       hint: 'The password was rotated. Run the command again once this machine can reach the database.',
     });
   }
-  const oldPassword = old === undefined ? 'not-given' : oldWasLive ? 'refused' : 'refused-before';
+  const oldPassword =
+    oldPasswordResult === undefined ? 'not-given' : wasOldPasswordValid ? 'refused' : 'refused-before';
   return {
     connection: `${connection.mount}/${connection.name}`,
     account: connection.username,
@@ -246,25 +256,28 @@ async function testOldPassword({
 }
 
 /** @throws QuorateError `preflight-failed`. */
-async function assertNoOtherSessions(request: RotateRequest, before: readonly DatabaseAccountSession[]): Promise<void> {
+async function assertNoOtherSessions(
+  request: RotateRequest,
+  sessionsBefore: readonly DatabaseAccountSession[],
+): Promise<void> {
   const { second, acceptSessions, say, connection } = request;
   // The server closed its own sessions when it reconnected, so the remaining ones belong to other clients.
   const listRemaining = async (): Promise<readonly DatabaseAccountSession[]> => {
     const open = new Set((await second.sessions()).map(({ id }) => id));
-    return before.filter(({ id }) => open.has(id));
+    return sessionsBefore.filter(({ id }) => open.has(id));
   };
-  const others = await pollUntil(listRemaining, ({ length }) => length === 0, {
+  const otherSessions = await pollUntil(listRemaining, ({ length }) => length === 0, {
     timeoutMs: SESSION_CLOSE_WAIT_MS,
     intervalMs: POLL_INTERVAL_MS / 2,
   });
-  if (others.length === 0) return;
-  const from = [...new Set(others.map((one) => one.from))].join(', ');
-  const what = `${formatCount(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
+  if (otherSessions.length === 0) return;
+  const clientAddresses = [...new Set(otherSessions.map((one) => one.from))].join(', ');
+  const message = `${formatCount(otherSessions.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${clientAddresses})`;
   if (acceptSessions) {
-    say(`${what}: they stay open, but their clients cannot log in again after the rotation.`);
+    say(`${message}: they stay open, but their clients cannot log in again after the rotation.`);
     return;
   }
-  throw new QuorateError('preflight-failed', what, {
+  throw new QuorateError('preflight-failed', message, {
     hint: 'Give those clients a separate account, or pass --accept-sessions to let their next login fail. If the sessions belong to other peers of the cluster, list all peers in quorate.yaml.',
   });
 }
@@ -290,15 +303,16 @@ async function testVaultLogin(
  */
 async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResult> {
   const { patience, signal } = request;
-  const until = Date.now() + patience;
+  const deadline = Date.now() + patience;
   for (;;) {
     try {
       return await testVaultLogin(request, { timeout: REQUEST_TIMEOUT_MS });
     } catch (error) {
       if (!isQuorateError(error)) throw error;
-      const away = isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';
-      if (!away) throw error;
-      if (Date.now() > until || signal.aborted) {
+      const isUnavailable =
+        isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';
+      if (!isUnavailable) throw error;
+      if (Date.now() > deadline || signal.aborted) {
         throw new QuorateError(
           'outcome-unknown',
           `it is not known whether the old or the new database password works: ${error.message}`,

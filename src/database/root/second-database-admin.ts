@@ -71,10 +71,10 @@ export async function connectAsSecondAdmin(
 }
 
 function unsuitableAccountError(
-  what: string,
+  message: string,
   hint = 'Name another database administrator with --second-admin.',
 ): QuorateError {
-  return new QuorateError('database-account-unfit', what, { hint });
+  return new QuorateError('database-account-unfit', message, { hint });
 }
 
 const missingAccountError = (account: string): QuorateError =>
@@ -130,30 +130,30 @@ function createPostgresqlAdmin(session: DatabaseSession, user: string, account: 
  * https://www.postgresql.org/docs/current/catalog-pg-authid.html. The password must be ASCII.
  */
 export function computeScramVerifier(password: Secret, salt: Uint8Array = randomBytes(16), rounds = 4096): string {
-  const salted = password.expose((bytes) => pbkdf2Sync(bytes, salt, rounds, 32, 'sha256'));
-  const keyed = (name: string): Buffer => createHmac('sha256', salted).update(name).digest();
-  const client = keyed('Client Key');
-  const stored = createHash('sha256').update(client).digest('base64');
-  const server = keyed('Server Key').toString('base64');
-  client.fill(0);
-  salted.fill(0);
-  return `SCRAM-SHA-256$${rounds}:${Buffer.from(salt).toString('base64')}$${stored}:${server}`;
+  const saltedPassword = password.expose((bytes) => pbkdf2Sync(bytes, salt, rounds, 32, 'sha256'));
+  const hmac = (name: string): Buffer => createHmac('sha256', saltedPassword).update(name).digest();
+  const clientKey = hmac('Client Key');
+  const storedKey = createHash('sha256').update(clientKey).digest('base64');
+  const serverKey = hmac('Server Key').toString('base64');
+  clientKey.fill(0);
+  saltedPassword.fill(0);
+  return `SCRAM-SHA-256$${rounds}:${Buffer.from(salt).toString('base64')}$${storedKey}:${serverKey}`;
 }
 
 function createMysqlAdmin(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
-  const hosts = async (): Promise<readonly string[]> =>
+  const listHosts = async (): Promise<readonly string[]> =>
     (await session.query('SELECT host AS at FROM mysql.user WHERE user = ?', [account])).map((row) =>
       String(row['at']),
     );
   return {
     async check() {
-      const there = await hosts().catch((error: unknown) => {
+      const accountHosts = await listHosts().catch((error: unknown) => {
         if (!isQuorateError(error, 'database-denied')) throw error;
         throw unsuitableAccountError(
           `${user} may not read mysql.user, which is needed to check the account ${account}`,
         );
       });
-      if (there.length === 0) throw missingAccountError(account);
+      if (accountHosts.length === 0) throw missingAccountError(account);
       const { own, supers } = await readMysqlGrants(session);
       if (!own.has('CREATE USER')) throw unsuitableAccountError(`${user} may not alter users (CREATE USER)`);
       if (!own.has('PROCESS')) throw unsuitableAccountError(`${user} may not see other users' sessions (PROCESS)`);
@@ -168,7 +168,7 @@ function createMysqlAdmin(session: DatabaseSession, user: string, account: strin
       return rows.map((row) => ({ id: String(row['id']), from: String(row['at']).replace(/:\d+$/, '') }));
     },
     async setPassword(password) {
-      for (const host of await hosts())
+      for (const host of await listHosts())
         await session.query('ALTER USER ?@? IDENTIFIED BY ?', [account, host, password.exposeText()]);
     },
     close: () => session.close(),
@@ -186,8 +186,8 @@ function createMongodbAdmin(session: DatabaseSession, user: string, account: str
       if (!hasCluster) throw unsuitableAccountError(`${user} may not see other users' sessions (inprog)`);
       const [row] = await session.query(JSON.stringify({ usersInfo: account }));
       if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missingAccountError(account);
-      const supers = await listMongodbSuperusers(session);
-      if (supers.length === 1 && supers[0] === account) {
+      const superusers = await listMongodbSuperusers(session);
+      if (superusers.length === 1 && superusers[0] === account) {
         throw onlySuperuserError(account);
       }
     },

@@ -39,8 +39,8 @@ export interface RoleSqlStatements {
 const ACCOUNT_SQL_HINT =
   'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
 
-export function unsuitableDatabaseAccountError(admin: string, what: string): QuorateError {
-  return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: ACCOUNT_SQL_HINT });
+export function unsuitableDatabaseAccountError(admin: string, problem: string): QuorateError {
+  return new QuorateError('database-account-unfit', `${admin} ${problem}`, { hint: ACCOUNT_SQL_HINT });
 }
 
 export const SOLE_SUPERUSER_MESSAGE = 'is the only superuser of this database server, and must not be used';
@@ -52,8 +52,8 @@ export const superuserWarning = (admin: string): string =>
 export const quoteSqlLiteral = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
 /** Formats `HOST:PORT`, with an IPv6 address in brackets. */
-export const formatHostAndPort = ({ host, port }: DatabaseSetupConnection, standard: number): string =>
-  `${host.includes(':') ? `[${host}]` : host}:${port ?? standard}`;
+export const formatHostAndPort = ({ host, port }: DatabaseSetupConnection, defaultPort: number): string =>
+  `${host.includes(':') ? `[${host}]` : host}:${port ?? defaultPort}`;
 
 /** Builds the `usernameTemplate` for databases that allow names of at least 63 characters, PostgreSQL's limit. */
 export const buildDefaultUsernameTemplate = ({ name }: DatabaseSetupConnection): string =>

@@ -20,17 +20,22 @@ export async function findObsoleteDatabaseResources(
   setup: DatabaseSetup,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
-  const wanted = new Set(setup.roles.map(({ name }) => name));
-  const made = await listRolesCreatedBySetup(session, setup, signal);
-  const gone = made.filter((role) => !wanted.has(role));
-  const own = new Set(made.map(databaseAuthRolePolicyName));
-  const described = new Set(setup.login.map(getAuthRolePath));
-  const logins = await findStaleAuthRoles(session, (live) => isCreatedBySetup(live, own), described, signal);
+  const definedRoles = new Set(setup.roles.map(({ name }) => name));
+  const createdRoles = await listRolesCreatedBySetup(session, setup, signal);
+  const obsoleteRoles = createdRoles.filter((role) => !definedRoles.has(role));
+  const setupPolicies = new Set(createdRoles.map(databaseAuthRolePolicyName));
+  const definedAuthRolePaths = new Set(setup.login.map(getAuthRolePath));
+  const staleAuthRoles = await findStaleAuthRoles(
+    session,
+    (current) => isCreatedBySetup(current, setupPolicies),
+    definedAuthRolePaths,
+    signal,
+  );
   const roles: StaleResource[] = [];
-  for (const role of gone) {
+  for (const role of obsoleteRoles) {
     const { mount, connection } = setup;
-    const live = (await session.read(`${mount}/roles/${role}`, { signal })) as ResponseFields | null;
-    if (live?.['db_name'] === connection.name) {
+    const current = (await session.read(`${mount}/roles/${role}`, { signal })) as ResponseFields | null;
+    if (current?.['db_name'] === connection.name) {
       roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
     }
     const tokenRole = readPath('getTokenRole', { role_name: databaseTokenRoleName(role) });
@@ -39,7 +44,7 @@ export async function findObsoleteDatabaseResources(
     }
     roles.push({ path: `sys/policies/acl/${databaseAuthRolePolicyName(role)}`, lines: [] });
   }
-  return [...logins, ...roles];
+  return [...staleAuthRoles, ...roles];
 }
 
 async function listRolesCreatedBySetup(
@@ -47,27 +52,30 @@ async function listRolesCreatedBySetup(
   setup: DatabaseSetup,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const made: string[] = [];
+  const createdRoles: string[] = [];
   for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
     const role = parseRoleFromPolicyName(name);
     if (role === undefined) continue;
-    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
-    const text = String(live?.['policy']);
-    const names = (path: string): boolean => text.includes(`path "${path}"`);
-    if (names(`${setup.mount}/creds/${role}`) && names(`${setup.mount}/config/${setup.connection.name}`)) {
-      made.push(role);
+    const current = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
+    const text = String(current?.['policy']);
+    const mentionsPath = (path: string): boolean => text.includes(`path "${path}"`);
+    if (
+      mentionsPath(`${setup.mount}/creds/${role}`) &&
+      mentionsPath(`${setup.mount}/config/${setup.connection.name}`)
+    ) {
+      createdRoles.push(role);
     }
   }
-  return made;
+  return createdRoles;
 }
 
-function isCreatedBySetup(login: ResponseFields, own: ReadonlySet<string>): boolean {
-  const policies = login['token_policies'];
+function isCreatedBySetup(authRole: ResponseFields, setupPolicies: ReadonlySet<string>): boolean {
+  const policies = authRole['token_policies'];
   return (
     Array.isArray(policies) &&
     policies.length > 0 &&
-    policies.every((one) => own.has(String(one))) &&
-    login['token_no_default_policy'] === true &&
-    login['token_ttl'] === login['token_max_ttl']
+    policies.every((one) => setupPolicies.has(String(one))) &&
+    authRole['token_no_default_policy'] === true &&
+    authRole['token_ttl'] === authRole['token_max_ttl']
   );
 }

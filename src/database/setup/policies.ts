@@ -107,14 +107,18 @@ export async function assertNoPolicyNameConflict(
 ): Promise<void> {
   for (const { resource, state } of changes) {
     if (state !== 'changed' || !resource.path.startsWith(POLICY_PATH_PREFIX)) continue;
-    const live = (await session.read(resource.path, { signal })) as { readonly policy?: unknown } | null;
-    const [, theirs, role = ''] = CREDS_PATH_PATTERN.exec(String(live?.policy)) ?? [];
-    if (theirs === undefined || theirs === mount || !(await pathMayExist(session, `${theirs}/roles/${role}`, signal)))
+    const current = (await session.read(resource.path, { signal })) as { readonly policy?: unknown } | null;
+    const [, policyMount, role = ''] = CREDS_PATH_PATTERN.exec(String(current?.policy)) ?? [];
+    if (
+      policyMount === undefined ||
+      policyMount === mount ||
+      !(await pathMayExist(session, `${policyMount}/roles/${role}`, signal))
+    )
       continue;
     const name = resource.path.slice(POLICY_PATH_PREFIX.length);
     throw new QuorateError(
       'preflight-failed',
-      `the policy ${name} already belongs to the role ${role} of the mount ${theirs}`,
+      `the policy ${name} already belongs to the role ${role} of the mount ${policyMount}`,
       {
         hint: `Policies are named after roles, so role names must be unique across mounts. Rename the role in this file, for example to ${mount}-${role}.`,
       },

@@ -156,7 +156,9 @@ export const databaseSetupSchema = v.pipe(
   }),
   v.check(
     ({ roles, login: logins }) =>
-      logins.every((one) => one.roles.every((wanted) => roles.some(({ name: there }) => there === wanted))),
+      logins.every((one) =>
+        one.roles.every((roleName) => roles.some(({ name: definedName }) => definedName === roleName)),
+      ),
     'a login entry lists a database role that this file does not define',
   ),
   v.check(

@@ -82,18 +82,18 @@ export const command = defineCommand({
     if (values.tls === true) await assertRootsCoverPodHosts(all.filter(({ node }) => !elsewhere.has(node)));
     const dns = values['dns-network'] ?? [];
     if (!dns.every(isNetwork)) throw new QuorateError('usage', '--dns-network takes a network such as 10.0.0.10/32');
-    const wanted = values.node ?? nodes;
+    const selectedNodes = values.node ?? nodes;
     const manifests: KubernetesManifest[] = [];
-    for (const node of wanted) {
+    for (const node of selectedNodes) {
       const deployment = all.find((one) => one.node === node);
       const config = known.config.nodes[node];
       if (deployment === undefined || config === undefined)
         throw new QuorateError('usage', `the wallet ${name} has no such node`);
-      const given = {
+      const baseOptions = {
         ...{ image, port, elsewhere, dns, memory, networks: networks.get(node) ?? [] },
         ...{ maintenance: values.maintenance === true, probes: values['without-probes'] !== true },
       };
-      const options = await buildKubernetesOptions(context, deployment, config, given);
+      const options = await buildKubernetesOptions(context, deployment, config, baseOptions);
       manifests.push(
         ...buildMpcNodeKubernetesManifests(
           deployment,
@@ -102,7 +102,7 @@ export const command = defineCommand({
         ),
       );
     }
-    const unreachable = nodes.filter((node) => !wanted.includes(node) && !elsewhere.has(node));
+    const unreachable = nodes.filter((node) => !selectedNodes.includes(node) && !elsewhere.has(node));
     if (unreachable.length > 0) {
       context.output.warn(
         `${unreachable.join(', ')} will be reachable only within the same Kubernetes cluster; use --node-network for nodes in another cluster`,
@@ -142,7 +142,10 @@ async function buildKubernetesOptions(
   context: CommandContext,
   { node, wallet, addresses }: MpcNodeDeployment,
   { cluster, role, auth }: NodeConfig,
-  { networks, ...given }: Omit<KubernetesOptions, 'server' | 'login' | 'ca'> & { readonly networks: readonly string[] },
+  {
+    networks,
+    ...urlPort
+  }: Omit<KubernetesOptions, 'server' | 'login' | 'ca'> & { readonly networks: readonly string[] },
 ): Promise<KubernetesOptions> {
   const login = resolveMpcNodeAuth(wallet, node, { role, auth });
   if (login === undefined || role?.method !== 'kubernetes') {
@@ -150,16 +153,17 @@ async function buildKubernetesOptions(
       hint: 'role: { method: kubernetes, service-account: quorate-node, service-account-namespace: WALLET-NODE, audience: ... }',
     });
   }
-  const fits = role['service-account'] === 'quorate-node' && role['service-account-namespace'] === `${wallet}-${node}`;
-  if (!fits) {
+  const matchesServiceAccount =
+    role['service-account'] === 'quorate-node' && role['service-account-namespace'] === `${wallet}-${node}`;
+  if (!matchesServiceAccount) {
     throw new QuorateError('policy', `${node}'s role is not bound to the service account that the manifests use`, {
       hint: `Set service-account: quorate-node, service-account-namespace: ${wallet}-${node}.`,
     });
   }
   const urls = addresses.map((address) => new URL(address));
   const hosts = urls.map(({ hostname }) => hostname.replace(/^\[|\]$/g, ''));
-  const own = hosts.map((host) => `${host}/${isIP(host) === 4 ? '32' : '128'}`);
-  const where = networks.length > 0 ? networks : own;
+  const hostNetworks = hosts.map((host) => `${host}/${isIP(host) === 4 ? '32' : '128'}`);
+  const serverNetworks = networks.length > 0 ? networks : hostNetworks;
   if (networks.length === 0 && hosts.some((host) => isIP(host) === 0)) {
     throw new QuorateError(
       'usage',
@@ -177,20 +181,20 @@ async function buildKubernetesOptions(
     );
   }
   return {
-    ...given,
+    ...urlPort,
     server: {
-      networks: where,
-      ports: [...new Set(urls.map(({ port: given }) => (given === '' ? 443 : Number(given))))],
+      networks: serverNetworks,
+      ports: [...new Set(urls.map(({ port: urlPort }) => (urlPort === '' ? 443 : Number(urlPort))))],
     },
     login: { mount: login.mount, role: login.role, audience: role.audience },
     ca: await readCertificates(resolve(context.cwd, ca)),
   };
 }
 
-function parseNodeNetworks(option: string, given: readonly string[]): ReadonlyMap<string, readonly string[]> {
+function parseNodeNetworks(option: string, entries: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const networks = new Map<string, string[]>();
-  for (const one of given) {
-    const [, node, network = ''] = /^([a-z0-9-]+)=(.+)$/.exec(one) ?? [];
+  for (const entry of entries) {
+    const [, node, network = ''] = /^([a-z0-9-]+)=(.+)$/.exec(entry) ?? [];
     if (node === undefined || !isNetwork(network)) throw new QuorateError('usage', `${option} takes NODE=CIDR`);
     networks.set(node, [...(networks.get(node) ?? []), network]);
   }

@@ -38,17 +38,17 @@ export async function loadNodeDeployments(
     await loadNodeTrustRoots(known.wallet, tlsRoots, [...known.wallet.nodes.keys()][0] ?? '');
   }
   const all = Object.entries(known.config.nodes).map(([node, { cluster, namespace, mount }]): MpcNodeDeployment => {
-    const described = clusters[cluster];
-    const addresses = described?.peers.map(({ address }) => address) ?? [];
+    const clusterConfig = clusters[cluster];
+    const addresses = clusterConfig?.peers.map(({ address }) => address) ?? [];
     if (addresses.length === 0) {
       throw new QuorateError('cluster-unknown', `quorate.yaml lists no peers for ${node}'s cluster`);
     }
-    const inside = namespace ?? described?.namespace;
-    const clusterId = described?.['cluster-id'];
+    const nodeNamespace = namespace ?? clusterConfig?.namespace;
+    const clusterId = clusterConfig?.['cluster-id'];
     return {
       ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
       ...{ addresses, mount, program: program ?? [], wait, safeguards: known.wallet },
-      ...omitUndefined({ namespace: inside, clusterId, tlsRoots }),
+      ...omitUndefined({ namespace: nodeNamespace, clusterId, tlsRoots }),
     };
   });
   return { known, all };

@@ -49,29 +49,30 @@ export const command = defineCommand({
       text: 'generate a unit that monitors the audit logs as the user openbao',
     },
   ],
-  async run(context, values, given) {
+  async run(context, values, args) {
     const quorate = values.quorate ?? '/usr/bin/quorate';
     if (!/^\/[\w./@+-]+$/.test(quorate))
       throw new QuorateError('usage', '--quorate takes an absolute path without spaces');
     if (values.watch !== undefined) {
-      const foreign = (
+      const conflictingOption = (
         ['node', 'wait', 'tls', 'unit', 'reload', 'program-notifies', 'accept-shared-root'] as const
       ).find((one) => values[one] !== undefined);
-      if (foreign !== undefined) throw new QuorateError('usage', `--${foreign} cannot be combined with --watch`);
-      const watching = await renderWatchSystemdUnit(context, values.watch, quorate, given);
-      context.output.result({ unit: watching.join('\n') }, () => watching);
+      if (conflictingOption !== undefined)
+        throw new QuorateError('usage', `--${conflictingOption} cannot be combined with --watch`);
+      const watchUnitLines = await renderWatchSystemdUnit(context, values.watch, quorate, args);
+      context.output.result({ unit: watchUnitLines.join('\n') }, () => watchUnitLines);
       return undefined;
     }
-    const [name, ...program] = given;
+    const [name, ...program] = args;
     if (name === undefined)
       throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
-    const { unit: wanted = 'node' } = values;
-    if (wanted !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(wanted))) {
+    const { unit: unitKind = 'node' } = values;
+    if (unitKind !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(unitKind))) {
       throw new QuorateError('usage', '--unit must be "node", "renewal" or "timer"; the last two require --tls');
     }
     if (values.reload !== undefined && values.tls !== true) throw new QuorateError('usage', '--reload requires --tls');
     const reload = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
-    const { known, all } = await loadNodeDeployments(context, name, wanted === 'node' ? program : undefined, values);
+    const { known, all } = await loadNodeDeployments(context, name, unitKind === 'node' ? program : undefined, values);
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
@@ -86,16 +87,16 @@ export const command = defineCommand({
     const print = (unit: string): void => {
       context.output.result({ unit }, () => unit.trimEnd().split('\n'));
     };
-    if (wanted !== 'node') {
+    if (unitKind !== 'node') {
       print(
-        wanted === 'timer'
+        unitKind === 'timer'
           ? renderTlsRenewalTimer(deployment)
           : renderTlsRenewalUnit(deployment, quorate, reload !== undefined),
       );
       return undefined;
     }
-    const described = known.config.nodes[deployment.node];
-    const login = resolveMpcNodeAuth(name, deployment.node, described ?? {});
+    const nodeConfig = known.config.nodes[deployment.node];
+    const login = resolveMpcNodeAuth(name, deployment.node, nodeConfig ?? {});
     if (login !== undefined && login.method !== 'approle') {
       throw new QuorateError(
         'usage',
@@ -105,20 +106,20 @@ export const command = defineCommand({
         },
       );
     }
-    const role = described?.role?.method === 'approle' ? described.role : undefined;
+    const role = nodeConfig?.role?.method === 'approle' ? nodeConfig.role : undefined;
     if (role?.['secret-id-uses'] !== 0 || parseDuration(role['secret-id-ttl']) !== 0) {
       context.output.warn(
         'the MPC node cannot restart after its secret id expires (exit 4): set ' +
           'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
       );
     }
-    const roleId = resolveMpcNodeAppRoleId(name, deployment.node, described?.auth);
-    const byAppRole = `approle,mount=${login?.mount ?? 'approle'},role-id=${roleId},secret-id-file=%d/secret-id`;
+    const roleId = resolveMpcNodeAppRoleId(name, deployment.node, nodeConfig?.auth);
+    const appRoleLogin = `approle,mount=${login?.mount ?? 'approle'},role-id=${roleId},secret-id-file=%d/secret-id`;
     const programNotifies = values['program-notifies'] === true;
     print(
       renderMpcNodeSystemdUnit(deployment, {
         quorate,
-        login: byAppRole,
+        login: appRoleLogin,
         programNotifies,
         ...omitUndefined({ reload }),
       }),

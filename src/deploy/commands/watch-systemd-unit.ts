@@ -8,31 +8,31 @@ const UNREADABLE_PATH_PATTERN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 /**
  * Renders the systemd unit for `quorate watch`.
  * @param quorate the absolute path of quorate.
- * @param words arguments for `quorate watch`, in addition to the current `quorate.yaml`.
+ * @param args arguments for `quorate watch`, in addition to the current `quorate.yaml`.
  * @throws QuorateError `usage`.
  */
 export async function renderWatchSystemdUnit(
   context: CommandContext,
   user: string,
   quorate: string,
-  words: readonly string[],
+  args: readonly string[],
 ): Promise<readonly string[]> {
   if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user))
     throw new QuorateError('usage', '--watch takes the name of the Unix user that runs quorate watch');
   const config = await context.config();
-  if (words.length === 0 && (config?.watch.logs ?? []).length === 0) {
+  if (args.length === 0 && (config?.watch.logs ?? []).length === 0) {
     throw new QuorateError('usage', 'no audit log was specified', {
       hint: 'Pass the audit log files after --, or list them in quorate.yaml under watch: logs.',
     });
   }
-  const given = [...(config === undefined ? [] : ['--config', config.file]), ...words];
-  const login = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
-  for (const path of [...given, ...login].filter((word) => UNREADABLE_PATH_PATTERN.test(word))) {
+  const watchArgs = [...(config === undefined ? [] : ['--config', config.file]), ...args];
+  const authValues = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
+  for (const path of [...watchArgs, ...authValues].filter((arg) => UNREADABLE_PATH_PATTERN.test(arg))) {
     context.output.warn(
       `the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`,
     );
   }
-  if (login.length === 0 && !words.some((word) => /^--login(?:=|$)/.test(word))) {
+  if (authValues.length === 0 && !args.some((arg) => /^--login(?:=|$)/.test(arg))) {
     context.output.say(
       'The service will not check the expiry of API keys (secret ids): to enable that, set watch: auth in quorate.yaml',
     );
@@ -45,7 +45,7 @@ export async function renderWatchSystemdUnit(
     '',
     '[Service]',
     'Type=exec',
-    `ExecStart=${[quorate, 'watch', '--format', 'json', ...given].map((word) => quoteSystemdArgument(word)).join(' ')}`,
+    `ExecStart=${[quorate, 'watch', '--format', 'json', ...watchArgs].map((arg) => quoteSystemdArgument(arg)).join(' ')}`,
     '# This user must be able to read the logs, quorate.yaml, the records, and the files in watch: auth.',
     `User=${user}`,
     '# Stores the read positions in the logs, and the baseline.',

@@ -15,10 +15,10 @@ export async function checkAuditLogClientAddress(
   path: string,
   ownAddress: string,
 ): Promise<Finding> {
-  const seen = new Set<string>();
+  const loggedAddresses = new Set<string>();
   try {
     const summaries = await readAuditLogs(logs, ({ entry: { request } }) => {
-      if (request.path === path) seen.add(request.remote_address ?? 'none');
+      if (request.path === path) loggedAddresses.add(request.remote_address ?? 'none');
     });
     const gaps = summaries.flatMap(describeAuditLogGaps);
     if (gaps.length > 0) return errorFinding(AUDIT_LOG_CHECK, gaps.join('. '), UNREADABLE_LOG_HINT);
@@ -26,19 +26,19 @@ export async function checkAuditLogClientAddress(
     rethrowUnexpected(error);
     return errorFinding(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
-  if (seen.size === 0) {
+  if (loggedAddresses.size === 0) {
     return errorFinding(
       AUDIT_LOG_CHECK,
       'has no entry for the test request that quorate just sent',
       "Pass the active node's current audit log to --audit-log.",
     );
   }
-  const [first = ''] = seen;
-  if (seen.size === 1 && first === ownAddress)
+  const [first = ''] = loggedAddresses;
+  if (loggedAddresses.size === 1 && first === ownAddress)
     return okFinding(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
   return errorFinding(
     AUDIT_LOG_CHECK,
-    `records ${[...seen].join(', ')} as the client address, but this machine's address is ${ownAddress}`,
+    `records ${[...loggedAddresses].join(', ')} as the client address, but this machine's address is ${ownAddress}`,
     "Check send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs.",
   );
 }

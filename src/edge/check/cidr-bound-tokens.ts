@@ -24,7 +24,7 @@ const QUOTA_REQUESTS = 2;
 /** A standby rejects a new token until it has applied the active node's write. */
 const REPLICATION_TIMEOUT_MS = 5_000;
 
-export const PROXY_CHECK_REQUIRED_CAPABILITIES_HINT =
+export const MISSING_CAPABILITIES_HINT =
   'The token needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
 
 /**
@@ -63,10 +63,10 @@ export async function checkCidrBoundTokens(
   const findings: Finding[] = [];
   try {
     await write(quotaPath, { path: createPath, rate: QUOTA_REQUESTS, interval: TEST_TOKEN_TTL });
-    const [own, foreign] = [await createBoundToken(ownAddress), await createBoundToken(FOREIGN_ADDRESS)];
+    const [ownToken, foreignToken] = [await createBoundToken(ownAddress), await createBoundToken(FOREIGN_ADDRESS)];
     const third = await createToken();
     findings.push(
-      ...(await checkAddresses(context, routes, own, foreign)),
+      ...(await checkAddresses(context, routes, ownToken, foreignToken)),
       !(third instanceof Secret) && third.status === 429
         ? okFinding('limit', `a rate limit quota of ${QUOTA_REQUESTS} requests rejects the third request`)
         : errorFinding('limit', 'a rate limit quota allows more requests than its rate', HAPROXY_CONFIG_DRIFT_HINT),
@@ -75,11 +75,7 @@ export async function checkCidrBoundTokens(
   } catch (error) {
     rethrowUnexpected(error);
     findings.push(
-      errorFinding(
-        'login',
-        `cannot verify bound CIDRs and rate limits: ${error.message}`,
-        PROXY_CHECK_REQUIRED_CAPABILITIES_HINT,
-      ),
+      errorFinding('login', `cannot verify bound CIDRs and rate limits: ${error.message}`, MISSING_CAPABILITIES_HINT),
     );
   } finally {
     // Revoke by accessor, because the token bound to another address cannot revoke itself. If this fails, both expire
@@ -125,12 +121,12 @@ const writeFailedError = (path: string, reply: VaultResponse): QuorateError =>
 async function checkAddresses(
   { ownAddress, signal }: EdgeProxyCheckContext,
   routes: readonly ReachableHaproxyFrontend[],
-  own: Secret,
-  foreign: Secret,
+  ownToken: Secret,
+  foreignToken: Secret,
 ): Promise<readonly Finding[]> {
   const rejections = await Promise.all(
     routes.map(async (route): Promise<readonly Finding[]> => {
-      const reply = await retry(() => lookUpToken(route, own), {
+      const reply = await retry(() => lookUpToken(route, ownToken), {
         timeoutMs: route.reachesActive ? 0 : REPLICATION_TIMEOUT_MS,
         firstDelayMs: 100,
         maxDelayMs: 2_000,
@@ -160,7 +156,7 @@ async function checkAddresses(
     (terminatesTls) => routes.find((route) => route.reachesActive && route.terminatesTls === terminatesTls) ?? [],
   );
   for (const route of samples) {
-    const reply = await lookUpToken(route, foreign);
+    const reply = await lookUpToken(route, foreignToken);
     if (hasHttpStatus(reply, 403)) continue;
     const text = `a token bound to another network is not refused through ${route.client.name}: ${describeHaproxyResponse(reply)}`;
     return [...findings, errorFinding(BOUND_TOKEN_CHECK, text, HAPROXY_CONFIG_DRIFT_HINT)];

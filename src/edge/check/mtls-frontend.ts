@@ -29,7 +29,7 @@ const INVALID_QUERY = '?list=quorate-edge-check';
 const PROBE_NAME = 'quorate-edge-check';
 const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 'sys/policies/acl/default'];
 /** Paths that try to escape an allowed prefix. */
-const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
+const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((suffix) => `sys/internal/ui/mounts/${suffix}`);
 
 /** Checks the layer-7 frontend without a client certificate, and then with one if available. */
 export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: Peer): Promise<HaproxyRoutingReport> {
@@ -49,18 +49,18 @@ export async function checkMtlsFrontend(context: EdgeProxyCheckContext, active: 
     ...omitUndefined({ ca, authorities, namespace }),
     ...files,
   });
-  const first = await client.send(readPath('health'));
-  if (first instanceof QuorateError) {
-    if (first.code.startsWith('file-') || first.code === 'usage') throw first;
+  const healthResponse = await client.send(readPath('health'));
+  if (healthResponse instanceof QuorateError) {
+    if (healthResponse.code.startsWith('file-') || healthResponse.code === 'usage') throw healthResponse;
     if (isFromLogin) {
-      const reason = `cannot connect with the cert auth method's certificate (${first.message})`;
+      const reason = `cannot connect with the cert auth method's certificate (${healthResponse.message})`;
       return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
     }
     const hint =
       anonymous.severity === 'error'
         ? HAPROXY_CONFIG_DRIFT_HINT
         : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${HAPROXY_CONFIG_DRIFT_HINT}`;
-    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, first.message, hint)], routes: [] };
+    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, healthResponse.message, hint)], routes: [] };
   }
   const problem = await findRoutingProblem(context, () => client.identify());
   if (problem !== undefined) {
@@ -87,17 +87,17 @@ const skipFrontend = (reason: string): UntestedProxyFeature => ({
 });
 
 async function checkUntrustedClients(host: string, port: number): Promise<Finding> {
-  const about = CLIENT_CERTIFICATE_CHECK;
-  const greeting = await probeTlsHandshake(host, port, { asks: true });
-  if (greeting !== 'closes') {
+  const checkId = CLIENT_CERTIFICATE_CHECK;
+  const handshake = await probeTlsHandshake(host, port, { asks: true });
+  if (handshake !== 'closes') {
     const text =
-      greeting === 'greets' ? 'a client without a certificate is not refused' : `port ${port} is not responding`;
-    return errorFinding(about, text, HAPROXY_CONFIG_DRIFT_HINT);
+      handshake === 'greets' ? 'a client without a certificate is not refused' : `port ${port} is not responding`;
+    return errorFinding(checkId, text, HAPROXY_CONFIG_DRIFT_HINT);
   }
   return (await probeTlsHandshake(host, port, { asks: true, identity: await createSelfSignedClientCertificate() })) ===
     'closes'
-    ? okFinding(about, "HAProxy's mTLS frontend refuses a client with no certificate or a self-signed one")
-    : errorFinding(about, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
+    ? okFinding(checkId, "HAProxy's mTLS frontend refuses a client with no certificate or a self-signed one")
+    : errorFinding(checkId, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
 }
 
 const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
@@ -138,8 +138,8 @@ async function checkRefusedPaths(
   configured: readonly string[],
 ): Promise<Finding> {
   // Sibling paths, which a deployed allowlist one level wider than the configured one would forward.
-  const neighbours = configured.map((path) => trimTrailingWildcard(path).replace(/[^/]*$/, PROBE_NAME));
-  const unlisted = [...new Set([...UNLISTED_PATHS, ...neighbours])].filter(
+  const siblingPaths = configured.map((path) => trimTrailingWildcard(path).replace(/[^/]*$/, PROBE_NAME));
+  const unlisted = [...new Set([...UNLISTED_PATHS, ...siblingPaths])].filter(
     (path) => !matchesPathPatterns([...anyMethod, ...getOnly], path),
   );
   const probes = [
@@ -170,12 +170,12 @@ async function checkRefusedPaths(
  * succeeds only if the header does not reach it.
  */
 async function checkCertificateHeader(client: HaproxyFrontendClient): Promise<Finding> {
-  const about = CERTIFICATE_HEADER_CHECK;
+  const checkId = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
   return hasHttpStatus(reply, 200)
-    ? okFinding(about, 'the servers ignore a Client-Cert header that the client sets')
+    ? okFinding(checkId, 'the servers ignore a Client-Cert header that the client sets')
     : errorFinding(
-        about,
+        checkId,
         `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeHaproxyResponse(reply)}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );

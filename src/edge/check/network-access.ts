@@ -35,17 +35,17 @@ export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgePro
   }
   const findings: Finding[] = [];
   for (const { peer, host, port, ownPort, clientsPort } of edge.frontends) {
-    const about = createNamedCheckId('server', peer);
+    const checkId = createNamedCheckId('server', peer);
     const proxyPorts = edge.clients === undefined ? [port] : [port, clientsPort];
-    const open: string[] = [];
+    const openAddresses: string[] = [];
     for (const one of [...proxyPorts, ownPort])
-      if ((await probeTcpPort(host, one)).taken) open.push(formatHostPort(host, one));
+      if ((await probeTcpPort(host, one)).taken) openAddresses.push(formatHostPort(host, one));
     findings.push(
-      open.length === 0
-        ? okFinding(about, 'is not directly reachable from this machine')
+      openAddresses.length === 0
+        ? okFinding(checkId, 'is not directly reachable from this machine')
         : errorFinding(
-            about,
-            `is directly reachable, bypassing the proxies, at ${open.join(' and ')}`,
+            checkId,
+            `is directly reachable, bypassing the proxies, at ${openAddresses.join(' and ')}`,
             `In the server's firewall, allow port ${proxyPorts.join(' and ')} for the proxies only, and port ${ownPort} for the other peers.`,
           ),
     );
@@ -59,11 +59,11 @@ export async function checkFirewall(input: EdgeProxyCheckInput): Promise<EdgePro
 export async function checkBlocklist(input: EdgeProxyCheckInput): Promise<EdgeProxyCheckReport> {
   const { edge, ownAddress, session } = input;
   if (!edge.refuses) return { findings: [] };
-  const about = LISTED_ADDRESS_CHECK;
+  const checkId = LISTED_ADDRESS_CHECK;
   if (!isRunningOnProxy(input) && !ownAddress.startsWith('127.')) {
     const hint = 'Run quorate edge check also on a proxy.';
     return {
-      findings: [warningFinding(about, 'the blocklist can be tested only from a proxy host', hint)],
+      findings: [warningFinding(checkId, 'the blocklist can be tested only from a proxy host', hint)],
       untested: [{ code: 'listed-address', text: 'the IP blocklist: it can be tested only from a proxy host', hint }],
     };
   }
@@ -74,18 +74,22 @@ export async function checkBlocklist(input: EdgeProxyCheckInput): Promise<EdgePr
   ];
   const findings: Finding[] = [];
   for (const { host, port } of targets) {
-    const [own, listed] = [
+    const [ownResult, listedResult] = [
       await probeTlsHandshake(host, port),
       await probeTlsHandshake(host, port, { from: BLOCKLIST_TEST_ADDRESS }),
     ];
-    if (listed === 'greets') {
+    if (listedResult === 'greets') {
       const text = `${BLOCKLIST_TEST_ADDRESS} is on the blocklist, but port ${port} accepts it`;
-      findings.push(errorFinding(about, text, `Run quorate edge refresh on the proxy. ${HAPROXY_CONFIG_DRIFT_HINT}`));
-    } else if (own !== 'greets' || listed !== 'closes') {
+      findings.push(errorFinding(checkId, text, `Run quorate edge refresh on the proxy. ${HAPROXY_CONFIG_DRIFT_HINT}`));
+    } else if (ownResult !== 'greets' || listedResult !== 'closes') {
       findings.push(
-        errorFinding(about, `cannot test the IP blocklist: port ${port} is not responding`, HAPROXY_CONFIG_DRIFT_HINT),
+        errorFinding(
+          checkId,
+          `cannot test the IP blocklist: port ${port} is not responding`,
+          HAPROXY_CONFIG_DRIFT_HINT,
+        ),
       );
     }
   }
-  return { findings: findings.length === 0 ? [okFinding(about, 'is refused by the blocklist')] : findings };
+  return { findings: findings.length === 0 ? [okFinding(checkId, 'is refused by the blocklist')] : findings };
 }

@@ -11,7 +11,7 @@ import { getListKeys, type ResponseFields, getResponseData } from '../../vault/r
 import { sanitiseServerText } from '../../vault/responses/sanitise.ts';
 import { trimTrailingWildcard } from '../allowlist.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../quotas.ts';
-import { PROXY_CHECK_REQUIRED_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
+import { MISSING_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
 import type { EdgeProxyCheckContext } from './proxy-check-context.ts';
 import type { EdgeProxyCheckReport } from './report.ts';
 
@@ -26,23 +26,21 @@ const PLAN_HINT = 'Apply the quotas.yaml that quorate deploy haproxy generates.'
 export async function checkQuotas({ edge, send }: EdgeProxyCheckContext): Promise<EdgeProxyCheckReport> {
   const findings: Finding[] = [];
   const writes = buildRateLimitQuotaRequests(edge);
-  const limited = edge.classes.flatMap(({ paths }) => paths.map(trimTrailingWildcard));
+  const limitedPaths = edge.classes.flatMap(({ paths }) => paths.map(trimTrailingWildcard));
   for (const { path, data } of writes) {
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
-    const about = isConfig
+    const checkId = isConfig
       ? HEALTH_CHECKS_CHECK
       : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
-    if (reply.status === 404) findings.push(errorFinding(about, 'does not exist', PLAN_HINT));
+    if (reply.status === 404) findings.push(errorFinding(checkId, 'does not exist', PLAN_HINT));
     else if (reply.status !== 200) {
-      findings.push(
-        errorFinding(about, `cannot be read (status ${reply.status})`, PROXY_CHECK_REQUIRED_CAPABILITIES_HINT),
-      );
+      findings.push(errorFinding(checkId, `cannot be read (status ${reply.status})`, MISSING_CAPABILITIES_HINT));
     } else
       findings.push(
         isConfig
-          ? checkExemptions(about, getResponseData(reply), limited)
-          : checkQuota(about, data, getResponseData(reply)),
+          ? checkExemptions(checkId, getResponseData(reply), limitedPaths)
+          : checkQuota(checkId, data, getResponseData(reply)),
       );
   }
   const list = await send(...apiCall('listRateLimitQuotas'));
@@ -68,42 +66,44 @@ export async function checkQuotas({ edge, send }: EdgeProxyCheckContext): Promis
 }
 
 function checkExemptions(
-  about: DiagnosticCheckId,
-  { rate_limit_exempt_paths: listed }: ResponseFields,
-  limited: readonly string[],
+  checkId: DiagnosticCheckId,
+  { rate_limit_exempt_paths: exemptPaths }: ResponseFields,
+  limitedPaths: readonly string[],
 ): Finding {
-  const exempt = Array.isArray(listed) ? listed.map(String) : [];
+  const exempt = Array.isArray(exemptPaths) ? exemptPaths.map(String) : [];
   const counted = RATE_LIMIT_EXEMPT_PATHS.filter((path) => !exempt.includes(path));
   if (counted.length > 0) {
     return errorFinding(
-      about,
+      checkId,
       `rate limits apply to ${counted.join(', ')}, so a busy server would fail its health checks`,
       PLAN_HINT,
     );
   }
   const others = exempt.filter((path) => !RATE_LIMIT_EXEMPT_PATHS.includes(path));
   const unlimited = others.filter((path) =>
-    limited.some((one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimTrailingWildcard(path)))),
+    limitedPaths.some(
+      (one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimTrailingWildcard(path))),
+    ),
   );
   if (unlimited.length > 0)
     return errorFinding(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
   if (others.length > 0)
-    return warningFinding(about, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
-  return okFinding(about, 'are exempt from rate limits');
+    return warningFinding(checkId, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
+  return okFinding(checkId, 'are exempt from rate limits');
 }
 
-function checkQuota(about: DiagnosticCheckId, expected: ResponseFields, actual: ResponseFields): Finding {
+function checkQuota(checkId: DiagnosticCheckId, expected: ResponseFields, actual: ResponseFields): Finding {
   const describe = ({ rate, interval }: ResponseFields): string =>
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
   const perSecond = ({ rate, interval }: ResponseFields): number =>
     Number(rate) / Number.parseInt(String(interval), 10);
   if (!fieldMatchesReadBack('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
-    return errorFinding(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
+    return errorFinding(checkId, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
   if (['rate', 'interval'].every((key) => fieldMatchesReadBack(key, expected[key], actual))) {
-    return okFinding(about, `allows each client address ${describe(actual)}, in every network`);
+    return okFinding(checkId, `allows each client address ${describe(actual)}, in every network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;
   // A lower rate still protects the servers.
-  return (perSecond(actual) <= perSecond(expected) ? warningFinding : errorFinding)(about, text, PLAN_HINT);
+  return (perSecond(actual) <= perSecond(expected) ? warningFinding : errorFinding)(checkId, text, PLAN_HINT);
 }

@@ -24,25 +24,25 @@ export async function checkPeerHaproxyFrontends(
   const findings: Finding[] = [];
   const reached: (RespondingPeer & { readonly expected: Peer; readonly client: HaproxyFrontendClient })[] = [];
   for (const peer of peers) {
-    const about = createNamedCheckId('frontend', peer.name);
+    const checkId = createNamedCheckId('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
-      findings.push(errorFinding(about, `does not reach an unsealed peer: ${responder}`, UNREACHABLE_PEER_HINT));
+      findings.push(errorFinding(checkId, `does not reach an unsealed peer: ${responder}`, UNREACHABLE_PEER_HINT));
       continue;
     }
     reached.push({ ...responder, expected: peer, client });
     // Reconnect: a backend with a second server routes the next connection to that server.
     client.close();
     const reply = await client.send(peer.unsealPath, { method: 'POST', body: '{}' });
-    const other = [responder.peer, reply instanceof QuorateError ? undefined : reply.peer].find(
+    const wrongPeer = [responder.peer, reply instanceof QuorateError ? undefined : reply.peer].find(
       (name) => name !== undefined && name !== peer.name,
     );
-    if (other !== undefined) {
+    if (wrongPeer !== undefined) {
       findings.push(
         errorFinding(
-          about,
-          `reaches ${other}: unseal key shares would go to the wrong peer`,
+          checkId,
+          `reaches ${wrongPeer}: unseal key shares would go to the wrong peer`,
           HAPROXY_CONFIG_DRIFT_HINT,
         ),
       );
@@ -52,11 +52,11 @@ export async function checkPeerHaproxyFrontends(
     findings.push(
       isServerRefusal(reply)
         ? okFinding(
-            about,
+            checkId,
             `reaches ${responder.peer === undefined ? role : `${peer.name} (${role})`}; unseal requests pass`,
           )
         : errorFinding(
-            about,
+            checkId,
             `an unseal request does not reach the server: ${describeHaproxyResponse(reply)}`,
             HAPROXY_CONFIG_DRIFT_HINT,
           ),

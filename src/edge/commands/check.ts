@@ -46,16 +46,16 @@ export const command = defineCommand({
   async run(context, values) {
     const config = await context.config();
     // Through a forward proxy, the servers would see that proxy's address in place of this machine's.
-    const choice = omitUndefined({ cluster: values.cluster, login: values.login, isDirect: true });
-    const { name, config: described, peers, auth } = await context.cluster(choice);
-    if (config?.edge[name] === undefined || described === undefined) {
+    const selection = omitUndefined({ cluster: values.cluster, login: values.login, isDirect: true });
+    const { name, config: clusterConfig, peers, auth } = await context.cluster(selection);
+    if (config?.edge[name] === undefined || clusterConfig === undefined) {
       throw new QuorateError('cluster-unknown', `quorate.yaml has no edge (proxy) section for cluster ${name}`, {
         hint: 'See quorate deploy haproxy, and docs/edge.md.',
       });
     }
     if (values.from !== undefined && isIP(values.from) === 0)
       throw new QuorateError('usage', '--from must be an IP address');
-    const edge = resolveEdgeProxyTopology(config, name, described);
+    const edge = resolveEdgeProxyTopology(config, name, clusterConfig);
     const auditLogs = openAuditLogsFromArguments(values['audit-log'] ?? [], context);
     for (const { name: file } of auditLogs) {
       if (file === STDIN_LOG_NAME) continue;
@@ -70,15 +70,23 @@ export const command = defineCommand({
     if (ownAddress === undefined)
       throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
     const certificate =
-      edge.clients === undefined ? undefined : chooseCertificate(context.env, described, session.peer.settings);
+      edge.clients === undefined ? undefined : chooseCertificate(context.env, clusterConfig, session.peer.settings);
     // Use a single-peer session: a cluster session sends extra requests that would not be counted.
-    const here = session.at(session.peer);
+    const peerSession = session.at(session.peer);
     const { findings, untested, requests } = await context.output
       .progress('checking the HAProxy edge', () =>
-        checkEdgeProxy({ edge, peers, ownAddress, certificate, auditLogs, signal: context.signal, session: here }),
+        checkEdgeProxy({
+          edge,
+          peers,
+          ownAddress,
+          certificate,
+          auditLogs,
+          signal: context.signal,
+          session: peerSession,
+        }),
       )
       .finally(() => {
-        here.close();
+        peerSession.close();
       });
     const { paint } = context.output;
     context.output.result({ cluster: name, findings: findings.map(toFindingJson), untested, requests }, () =>
@@ -118,29 +126,29 @@ function reportLines(
   paint: TextColours,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.
-  const shown = findings.filter(
+  const visibleFindings = findings.filter(
     ({ severity, code }) => severity !== 'warning' || !untested.some((one) => one.code === code),
   );
   const count = (severity: Finding['severity']): number =>
-    shown.filter((finding) => finding.severity === severity).length;
-  const isBad = hasErrorFinding(findings);
+    visibleFindings.filter((finding) => finding.severity === severity).length;
+  const hasErrors = hasErrorFinding(findings);
   const counts = [
     `${count('ok')} passed`,
     `${count('error')} failed`,
     ...(count('warning') === 0 ? [] : [formatCount(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];
-  const verdict = isBad
+  const verdict = hasErrors
     ? `The edge proxy of ${cluster} failed the check`
     : `No problem found in the edge proxy of ${cluster}`;
   return [
-    ...renderFindings(shown, paint),
+    ...renderFindings(visibleFindings, paint),
     '',
     'Not tested:',
     ...untested.flatMap(({ text, hint }) =>
       wrapWithHangingIndent('  - ', hint === undefined ? text : `${text}. ${hint}`),
     ),
     '',
-    ...wrapLines(`${verdict}: ${counts.join(', ')}.`).map((line) => (isBad ? paint.bad(line) : paint.good(line))),
+    ...wrapLines(`${verdict}: ${counts.join(', ')}.`).map((line) => (hasErrors ? paint.bad(line) : paint.good(line))),
   ];
 }

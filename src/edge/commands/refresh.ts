@@ -60,22 +60,27 @@ export const command = defineCommand({
       });
     }
     const file = resolve(context.cwd, values.file ?? BLOCKLIST_MAP_FILE);
-    const before = parseBlocklistMap(
+    const previous = parseBlocklistMap(
       await readTextFile(file, MAX_BLOCKLIST_BYTES).catch((error: unknown) => {
         if (isQuorateError(error, 'file-missing')) return '';
         throw error;
       }),
     );
     const { refused, findings } = await context.output.progress('reading the blocklists', () =>
-      refreshBlocklists(sources, before),
+      refreshBlocklists(sources, previous),
     );
     const text = renderBlocklistMap(refused);
     await ensurePrivateFolder(dirname(file));
     await replaceFile(file, text);
-    const all = [...findings, await loadIntoHaproxy(context, values.socket ?? DEFAULT_RUNTIME_SOCKET, file, text)];
+    const allFindings = [
+      ...findings,
+      await loadIntoHaproxy(context, values.socket ?? DEFAULT_RUNTIME_SOCKET, file, text),
+    ];
     const { paint } = context.output;
-    context.output.result({ cluster: name, file, findings: all.map(toFindingJson) }, () => renderFindings(all, paint));
-    return hasErrorFinding(all) ? EXIT.unverified : EXIT.done;
+    context.output.result({ cluster: name, file, findings: allFindings.map(toFindingJson) }, () =>
+      renderFindings(allFindings, paint),
+    );
+    return hasErrorFinding(allFindings) ? EXIT.unverified : EXIT.done;
   },
 });
 
@@ -97,13 +102,16 @@ async function loadIntoHaproxy(
 function listBlocklistSources(refuse: EdgeProxyConfig['refuse'], folder: string): readonly BlocklistSource[] {
   if (refuse === undefined) return [];
   const { lists, countries } = refuse;
-  const ageOf = async (path: string): Promise<number> => (Date.now() - (await stat(path)).mtimeMs) / 1000;
+  const readAgeSeconds = async (path: string): Promise<number> => (Date.now() - (await stat(path)).mtimeMs) / 1000;
   const sources = Object.entries(lists).map(([name, { file, oldest }]): BlocklistSource => {
     const path = resolve(folder, file);
     return {
       name,
       oldest: parseDuration(oldest) ?? 0,
-      read: async () => ({ ...parseBlocklist(await readTextFile(path, MAX_BLOCKLIST_BYTES)), age: await ageOf(path) }),
+      read: async () => ({
+        ...parseBlocklist(await readTextFile(path, MAX_BLOCKLIST_BYTES)),
+        age: await readAgeSeconds(path),
+      }),
     };
   });
   if (countries === undefined) return sources;
@@ -114,7 +122,7 @@ function listBlocklistSources(refuse: EdgeProxyConfig['refuse'], folder: string)
     const database = await readFileWithLimit(path, MAX_COUNTRY_DATABASE_BYTES);
     const { listBlockedCountryNetworks } = await import('../country-blocklist.ts');
     const networks = listBlockedCountryNetworks(database, { codes, refused });
-    return { networks, tooWide: [], strange: 0, isSweeping: false, isBare: false, age: await ageOf(path) };
+    return { networks, tooWide: [], strange: 0, isSweeping: false, isBare: false, age: await readAgeSeconds(path) };
   };
   return [...sources, { name: 'countries', oldest: parseDuration(countries.oldest) ?? 0, read }];
 }

@@ -47,12 +47,12 @@ export const command = defineCommand({
       text: 'restarts the program when the secret changes or the database user expires',
     },
   ],
-  async run(context, values, words) {
+  async run(context, values, programArguments) {
     const spec = await parseExecOptions(context, values);
     const providers = await loadCredentialProviders(context, spec, values.watch === true);
     const { onExpiry, reloadSignal, plain } = spec;
     return runProgram(context, values, {
-      command: words,
+      command: programArguments,
       providers,
       plain,
       onExpiry,

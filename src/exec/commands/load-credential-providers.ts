@@ -57,20 +57,20 @@ export async function loadCredentialProviders(
 }
 
 async function loadSsh(context: CommandContext, { ssh }: ParsedExecOptions): Promise<ProviderFactory> {
-  const [{ createSshCertificateProvider }, agents, { run: runTool }] = await Promise.all([
+  const [{ createSshCertificateProvider }, agentModule, { run: runTool }] = await Promise.all([
     import('../../credentials/providers/ssh.ts'),
     import('../../credentials/providers/ssh-agent.ts'),
     context.programs(),
   ]);
   return (run) => {
-    let starting: Promise<PrivateSshAgent> | undefined;
+    let agentPromise: Promise<PrivateSshAgent> | undefined;
     const agent = (): Promise<PrivateSshAgent> =>
-      (starting ??= run
+      (agentPromise ??= run
         .folder()
-        .then(({ path }) => agents.PrivateSshAgent.start(path, runTool, context.env['PATH'] ?? '')));
+        .then(({ path }) => agentModule.PrivateSshAgent.start(path, runTool, context.env['PATH'] ?? '')));
     // The agent runs even if no certificate was issued.
     run.atEnd(async () => {
-      await (await starting?.catch(() => undefined))?.stop();
+      await (await agentPromise?.catch(() => undefined))?.stop();
     });
     return createSshCertificateProvider(ssh, { run: runTool, agent }, run);
   };

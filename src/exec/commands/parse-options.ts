@@ -6,7 +6,7 @@ import type { KvSecretProviderSpec } from '../../credentials/providers/kv.ts';
 import {
   parseRoleOption,
   getRoleSetting,
-  readVariableNameSetting,
+  readEnvVarNameSetting,
   type SecretsEngineRoleRequest,
 } from '../../credentials/parse-role-option.ts';
 import {
@@ -99,16 +99,16 @@ export async function parseExecOptions(context: CommandContext, values: ExecOpti
  */
 function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionValues): DatabaseCredentialOptions {
   const settings: Record<string, string | readonly string[]> = {};
-  for (const [name, given] of role.settings) {
+  for (const [name, settingValues] of role.settings) {
     const { choices } = (name === 'preset' || name === 'file' ? execOptions[name] : {}) as {
       choices?: readonly string[];
     };
-    if (choices !== undefined && !given.every((value) => choices.includes(value))) {
+    if (choices !== undefined && !settingValues.every((value) => choices.includes(value))) {
       throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
     }
-    settings[name] = name === 'preset' || name === 'env' ? given : (getRoleSetting(role, name) ?? '');
+    settings[name] = name === 'preset' || name === 'env' ? settingValues : (getRoleSetting(role, name) ?? '');
   }
-  return { ...values, ...settings, prefix: readVariableNameSetting(role, 'prefix') ?? '' };
+  return { ...values, ...settings, prefix: readEnvVarNameSetting(role, 'prefix') ?? '' };
 }
 
 function assertConsistent(spec: ParsedExecOptions, values: ExecOptionValues): void {
@@ -173,16 +173,16 @@ async function readVariables(context: CommandContext, files: readonly string[]):
     const { readEnvFile } = await import('../env-file.ts');
     for (const [name, value] of await readEnvFile(resolve(context.cwd, file), warn)) fromFiles.set(name, value);
   }
-  const all = new Map([...Object.entries(await context.programEnvironment()), ...fromFiles]);
+  const allVariables = new Map([...Object.entries(await context.programEnvironment()), ...fromFiles]);
   const reported = new Set<string>();
   const expand: Variables['expand'] = (selector) =>
-    expandPathVariables(selector, all, (name) => {
+    expandPathVariables(selector, allVariables, (name) => {
       if (!reported.has(name))
         warn(`${name} is not set, so the path ${stripQueryString(selector.path)} is used literally`);
       reported.add(name);
     });
   const templates = new Map<string, EnvValueWithSecretReferences>();
-  for (const [name, value] of all) {
+  for (const [name, value] of allVariables) {
     // References embedded in text are resolved only in env files.
     const template =
       fromFiles.has(name) || value.startsWith('kv://') ? parseEnvValueWithSecretReferences(name, value) : undefined;

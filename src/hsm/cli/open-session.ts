@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { stat } from 'node:fs/promises';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
+import { readFileWithLimit, readSecretFromFd, readSecretFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { logInToHsmOnce, checkPinLockout } from '../login.ts';
@@ -46,19 +46,19 @@ export async function openPkcs11Module(
   context: CommandContext,
   values: ModuleValues,
 ): Promise<OutOfProcessPkcs11Library> {
-  const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
-  if (named === '') {
-    const [found] = findInstalledPkcs11Libraries();
+  const modulePath = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
+  if (modulePath === '') {
+    const [installed] = findInstalledPkcs11Libraries();
     throw new QuorateError('usage', 'no PKCS#11 library specified', {
       hint:
-        found === undefined
+        installed === undefined
           ? 'Pass --module FILE, or set QUORATE_PKCS11_MODULE. No library was found in the standard locations.'
-          : `Pass --module FILE, or set QUORATE_PKCS11_MODULE. Found ${found.path} (${found.vendor}).`,
+          : `Pass --module FILE, or set QUORATE_PKCS11_MODULE. Found ${installed.path} (${installed.vendor}).`,
     });
   }
   const timeout = values.timeout ?? '60';
   if (!/^[1-9]\d{0,3}$/.test(timeout)) throw new QuorateError('usage', '--timeout must be a number of seconds');
-  const path = named.includes('/') ? resolve(context.cwd, named) : named;
+  const path = modulePath.includes('/') ? resolve(context.cwd, modulePath) : modulePath;
   return createPkcs11Opener(context)(path, { timeout: Number(timeout) * 1000 });
 }
 
@@ -84,19 +84,19 @@ export async function readPinFromOptions(
   question: string,
 ): Promise<Secret> {
   const { 'pin-file': file, 'pin-fd': descriptor, 'pin-credential': credential } = values;
-  const none = values['without-pin'] === true ? true : undefined;
-  if ([file, descriptor, credential, none].filter((one) => one !== undefined).length > 1) {
+  const withoutPin = values['without-pin'] === true ? true : undefined;
+  if ([file, descriptor, credential, withoutPin].filter((one) => one !== undefined).length > 1) {
     throw new QuorateError('usage', 'use only one of --pin-file, --pin-fd, --pin-credential and --without-pin');
   }
-  if (none !== undefined) return new Secret(new Uint8Array());
+  if (withoutPin !== undefined) return new Secret(new Uint8Array());
   if (file !== undefined) return readPinFile(context, file);
   if (credential !== undefined) {
     return validateHsmPin(await readCredential(context.env, credential), `the credential ${credential}`);
   }
   if (descriptor === undefined) return promptForPin(context, question, '--pin-file FILE');
   if (!/^\d{1,4}$/.test(descriptor)) throw new QuorateError('usage', '--pin-fd must be a file descriptor number');
-  const held = await readSecretDescriptor(Number(descriptor), { form: 'bytes', limit: MAX_PIN_BYTES });
-  return validateHsmPin(held, `descriptor ${descriptor}`);
+  const content = await readSecretFromFd(Number(descriptor), { form: 'bytes', limit: MAX_PIN_BYTES });
+  return validateHsmPin(content, `descriptor ${descriptor}`);
 }
 
 /**
@@ -104,14 +104,14 @@ export async function readPinFromOptions(
  * @throws QuorateError as `readSecretFile` and `validateHsmPin`.
  */
 export async function readPinFile(context: CommandContext, file: string): Promise<Secret> {
-  const held = await readSecretFile(resolve(context.cwd, file), { form: 'bytes', limit: MAX_PIN_BYTES });
-  if (held.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
-    held.wipe();
+  const content = await readSecretFile(resolve(context.cwd, file), { form: 'bytes', limit: MAX_PIN_BYTES });
+  if (content.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
+    content.wipe();
     throw new QuorateError('pin-unusable', `${file} begins with a byte order mark, which is not part of a PIN`, {
       hint: 'Nothing was sent to the HSM token. Recreate the file without the byte order mark: printf %s PIN > FILE',
     });
   }
-  return validateHsmPin(held, file);
+  return validateHsmPin(content, file);
 }
 
 /**
@@ -119,8 +119,8 @@ export async function readPinFile(context: CommandContext, file: string): Promis
  * @throws QuorateError `terminal-needed`, and as `validateHsmPin`.
  */
 export async function promptForPin(context: CommandContext, question: string, instead?: string): Promise<Secret> {
-  const held = await context.prompts.secret(question, omitUndefined({ instead }));
-  return validateHsmPin(held, 'your input');
+  const content = await context.prompts.secret(question, omitUndefined({ instead }));
+  return validateHsmPin(content, 'your input');
 }
 
 /**
@@ -133,9 +133,9 @@ export async function withHsmSession<T>(
   options: { readonly write?: boolean },
   use: (session: OutOfProcessPkcs11Session, library: OutOfProcessPkcs11Library, token: HsmToken) => Promise<T>,
 ): Promise<T> {
-  const choice = parseTokenSelector(values);
+  const selector = parseTokenSelector(values);
   const library = await openPkcs11Module(context, values);
-  const token = await library.findToken(choice);
+  const token = await library.findToken(selector);
   const lastTry = values['last-try'] === true;
   const warning = checkPinLockout(token, { lastTry });
   if (warning !== undefined) context.output.warn(warning);

@@ -112,10 +112,10 @@ async function checkConfig(context: CommandContext, values: Values, path: string
 
 async function generateConfig(context: CommandContext, values: Values): Promise<undefined> {
   const server = parseServerOption(values);
-  const choices = parseTokenSelectors(values);
-  if (choices.length === 0) throw new QuorateError('usage', '--token LABEL is required');
+  const selectors = parseTokenSelectors(values);
+  if (selectors.length === 0) throw new QuorateError('usage', '--token LABEL is required');
   if (values.key === undefined) throw new QuorateError('usage', '--key LABEL is required');
-  const threshold = parseThreshold(values.threshold, choices.length);
+  const threshold = parseThreshold(values.threshold, selectors.length);
   if (values['with-pin'] === true && values.output === undefined) {
     throw new QuorateError('usage', '--with-pin requires --output FILE');
   }
@@ -124,20 +124,20 @@ async function generateConfig(context: CommandContext, values: Values): Promise<
   const plugin = server === 'openbao' ? await renderInstalledPluginStanza(context, values['plugin-dir']) : [];
   const library = await openPkcs11Module(context, values);
   const tokens: HsmTokenInSealStanza[] = [];
-  for (const [index, choice] of choices.entries()) {
+  for (const [index, selector] of selectors.entries()) {
     // Include the serial, so that another HSM token with the same label is not accepted.
-    const { label, serial, slot } = await library.findToken(choice);
+    const { label, serial, slot } = await library.findToken(selector);
     tokens.push({
       lib: library.path,
       label,
       ...(server !== 'openbao' || serial === '' ? {} : { serial }),
       // These servers cannot select by serial.
-      ...(server !== 'openbao' && choice.serial !== undefined ? { slot } : {}),
+      ...(server !== 'openbao' && selector.serial !== undefined ? { slot } : {}),
       keyLabel: values.key,
       ...omitUndefined({ keyId }),
       mechanism: rsa ? 'rsa-oaep' : 'aes-gcm',
       ...(rsa ? { oaepHash: values['oaep-hash'] ?? 'sha256' } : {}),
-      pin: await choosePinLocation(context, values, index, choices.length),
+      pin: await choosePinLocation(context, values, index, selectors.length),
     });
   }
   library.close();
@@ -201,15 +201,15 @@ async function choosePinLocation(
     }
   }
   if (env === true) return { kind: 'environment' };
-  const given = files.length > 0 ? files : credentials;
-  const one = given[index];
-  if (given.length !== count || one === undefined) {
+  const sources = files.length > 0 ? files : credentials;
+  const source = sources[index];
+  if (sources.length !== count || source === undefined) {
     throw new QuorateError('usage', `there are ${count} HSM tokens, and each needs a PIN`, {
       hint: 'Pass --pin-file or --pin-credential once per token, in the same order, even if tokens share a PIN.',
     });
   }
-  if (files.length === 0) return { kind: 'credential', name: one };
-  const path = resolve(context.cwd, one);
+  if (files.length === 0) return { kind: 'credential', name: source };
+  const path = resolve(context.cwd, source);
   const info = await stat(path).catch(() => undefined);
   if (info === undefined) context.output.warn(`${path} does not exist or is not accessible`);
   else if ((info.mode & 0o077) !== 0) context.output.warn(`${path} can be read by others: chmod 600`);

@@ -59,8 +59,8 @@ export const command = defineCommand({
     const known = buildServerEnvironment(context, values.credentials);
     const config = await loadServerConfig(context, path);
     // A seal can be configured by environment variables alone.
-    const named = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
-    if (named === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
+    const sealType = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
+    if (sealType === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
       return reportShamirSeal(context, config, path);
     const { findings: checked, found } = checkSealConfig(config, server, known);
     // The following checks block while an HSM is unresponsive.
@@ -85,35 +85,43 @@ export const command = defineCommand({
     const raft = known['BAO_RAFT_PATH'] ?? known['VAULT_RAFT_PATH'] ?? config.raftFolder;
     const stored =
       raft === undefined ? undefined : await readStoredSealOrWarn(found, resolve(context.cwd, raft), findings);
-    const surroundings: DoctorContext = { context, server, known, folder, user, as: isRoot ? user : undefined, stored };
+    const doctorContext: DoctorContext = {
+      context,
+      server,
+      known,
+      folder,
+      user,
+      as: isRoot ? user : undefined,
+      stored,
+    };
     /** Findings that do not prevent unsealing, because enough other HSM tokens or another seal work. */
-    const spared = new Set<Finding>();
+    const tolerated = new Set<Finding>();
     const isAlternative = found.filter(({ seal }) => !seal.disabled).length > 1;
-    let opening = 0;
+    let workingSeals = 0;
     for (const seal of found) {
       // Try a wrong PIN only once: another seal may use the same HSM token.
       if (hasErrorFinding(findings) && !(isAlternative && !hasErrorFinding(checked) && !findings.some(isPinFinding))) {
-        if (!isAlternative) spared.clear();
+        if (!isAlternative) tolerated.clear();
         break;
       }
       const settings = readHsmSealSettings(seal, server, known);
-      const examined = await checkSeal(seal, settings, surroundings, !hasErrorFinding(findings));
-      const seen = [
-        ...examined.findings,
+      const result = await checkSeal(seal, settings, doctorContext, !hasErrorFinding(findings));
+      const newFindings = [
+        ...result.findings,
         ...(seal.seal.disabled || isAlternative ? [] : checkTokenRedundancy(settings)),
       ];
-      findings.push(...seen);
-      for (const one of examined.spared) spared.add(one);
-      if (!hasErrorFinding(seen.filter((one) => !spared.has(one)))) opening += 1;
-      else if (isAlternative) for (const one of seen) spared.add(one);
+      findings.push(...newFindings);
+      for (const one of result.spared) tolerated.add(one);
+      if (!hasErrorFinding(newFindings.filter((one) => !tolerated.has(one)))) workingSeals += 1;
+      else if (isAlternative) for (const one of newFindings) tolerated.add(one);
     }
     // No seal works, so no error can be tolerated.
-    if (isAlternative && opening === 0) spared.clear();
+    if (isAlternative && workingSeals === 0) tolerated.clear();
     // A migration to this seal, or from it to Shamir shares.
     const migrates =
       findings.some(({ code }) => code === SEAL_MIGRATION_FINDING_CODE) ||
       (found.length > 0 && found.every(({ seal }) => seal.disabled));
-    const opens = !migrates && !hasErrorFinding(findings.filter((one) => !spared.has(one)));
+    const opens = !migrates && !hasErrorFinding(findings.filter((one) => !tolerated.has(one)));
     const { paint } = context.output;
     context.output.result({ findings: findings.map(toFindingJson), opens }, () => [
       ...renderFindings(findings, paint),
@@ -152,12 +160,12 @@ interface DoctorContext {
  * @param findings receives a warning if the storage cannot be read.
  */
 async function readStoredSealOrWarn(
-  found: readonly ConfiguredHsmSeal[],
+  hsmSeals: readonly ConfiguredHsmSeal[],
   folder: string,
   findings: Finding[],
 ): Promise<StoredSealData | undefined> {
-  const [one, ...others] = found;
-  if (one?.plugin === undefined || one.seal.disabled || others.length > 0) return undefined;
+  const [hsmSeal, ...others] = hsmSeals;
+  if (hsmSeal?.plugin === undefined || hsmSeal.seal.disabled || others.length > 0) return undefined;
   try {
     return await readSealDataFromStorage(folder);
   } catch (error) {
@@ -175,42 +183,46 @@ async function readStoredSealOrWarn(
 
 /**
  * Checks a seal's HSM tokens and plugin, as the server would use them.
- * @param isWell whether earlier checks found no error.
+ * @param earlierChecksPassed whether earlier checks found no error.
  * @returns the findings, and in `spared` those about HSM tokens that the seal can decrypt without.
  */
 async function checkSeal(
-  found: ConfiguredHsmSeal,
+  hsmSeal: ConfiguredHsmSeal,
   settings: SealSettings,
   { context, server, known, folder, user, as, stored }: DoctorContext,
-  isWell: boolean,
+  earlierChecksPassed: boolean,
 ): Promise<{ readonly findings: readonly Finding[]; readonly spared: readonly Finding[] }> {
-  const { seal, plugin } = found;
+  const { seal, plugin } = hsmSeal;
   const env = buildPluginEnvironment(plugin, known);
   const { open } = createHsmConnectionContext(context, env, as);
   // Use the same timeouts as the server's seal.
-  const patience = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
-  const tools: HsmTokenCheckOptions = { env, user, open: (lib, options) => open(lib, { ...patience, ...options }) };
-  const isOurs = seal.type === QUORATE_KMS_SEAL_TYPE;
-  const findings: Finding[] = isOurs ? [...checkEnvironmentOverrides(seal, readSealEnvironment(env))] : [];
-  const own = isOurs ? undefined : readBuiltInSealFeatures(seal, server);
+  const timeouts = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
+  const tokenOptions: HsmTokenCheckOptions = {
+    env,
+    user,
+    open: (lib, options) => open(lib, { ...timeouts, ...options }),
+  };
+  const isQuorateKms = seal.type === QUORATE_KMS_SEAL_TYPE;
+  const findings: Finding[] = isQuorateKms ? [...checkEnvironmentOverrides(seal, readSealEnvironment(env))] : [];
+  const builtIn = isQuorateKms ? undefined : readBuiltInSealFeatures(seal, server);
   if (settings.tokens.length === 0 && plugin?.command === undefined) {
     findings.push(warningFinding('plugin', `the plugin of seal "${seal.type}" was not tested: it is in an OCI image`));
   }
-  const unwell: (readonly Finding[])[] = [];
+  const failedTokens: (readonly Finding[])[] = [];
   for (const token of settings.tokens) {
-    const seen = await context.output.progress(`checking token "${token.name}"`, () =>
-      checkHsmTokenForSeal(token, tools, own),
+    const newFindings = await context.output.progress(`checking token "${token.name}"`, () =>
+      checkHsmTokenForSeal(token, tokenOptions, builtIn),
     );
-    findings.push(...seen);
-    if (hasErrorFinding(seen)) unwell.push(seen);
+    findings.push(...newFindings);
+    if (hasErrorFinding(newFindings)) failedTokens.push(newFindings);
   }
-  const spared = settings.tokens.length - unwell.length >= settings.threshold ? unwell.flat() : [];
-  findings.push(...(await checkPluginFile(found, folder, user)));
+  const spared = settings.tokens.length - failedTokens.length >= settings.threshold ? failedTokens.flat() : [];
+  findings.push(...(await checkPluginFile(hsmSeal, folder, user)));
   if (folder === undefined) return { findings, spared };
   // Check these before the test starts another plugin process.
   if (plugin?.command !== undefined) findings.push(...checkRunningPlugins(join(folder, plugin.command)));
-  const isOpening = !hasErrorFinding(findings.filter((one) => !spared.includes(one)));
-  if (isWell && isOpening && findings.some(isPinFinding)) {
+  const canUnseal = !hasErrorFinding(findings.filter((one) => !spared.includes(one)));
+  if (earlierChecksPassed && canUnseal && findings.some(isPinFinding)) {
     // The plugin would try the wrong PIN a second time.
     findings.push(
       warningFinding(
@@ -219,11 +231,11 @@ async function checkSeal(
         'Correct the PIN, and run this again before you restart the server.',
       ),
     );
-  } else if (isWell && isOpening) {
-    const trial = { encrypts: spared.length === 0, stored };
+  } else if (earlierChecksPassed && canUnseal) {
+    const testOptions = { encrypts: spared.length === 0, stored };
     findings.push(
       ...(await context.output.progress('testing the plugin', () =>
-        testKmsPlugin(found, folder, { env, user: as }, trial),
+        testKmsPlugin(hsmSeal, folder, { env, user: as }, testOptions),
       )),
     );
   }

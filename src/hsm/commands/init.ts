@@ -42,9 +42,9 @@ export const command = defineCommand({
     const { erase = false } = values;
     const { label } = values;
     if (label === undefined) throw new QuorateError('usage', '--label LABEL is required: the new label for the token');
-    const choice = parseTokenSelector(values);
+    const selector = parseTokenSelector(values);
     const library = await openPkcs11Module(context, values);
-    const { token, objects } = await selectTokenToInitialise(library, choice, { label, erase });
+    const { token, objects } = await selectTokenToInitialise(library, selector, { label, erase });
     if (token.flags.initialised) {
       context.output.warn(
         `token "${replaceControlCharacters(token.label)}" is in use (${objects}); everything on it, including its keys, will be destroyed`,
@@ -58,15 +58,18 @@ export const command = defineCommand({
     let user: Secret | undefined;
     try {
       user = await readInitPin(context, values['pin-file'], "The user's PIN", '--pin-file', token);
-      const made = await context.output.progress('initialising the token', () =>
+      const initialised = await context.output.progress('initialising the token', () =>
         library.initialiseToken(token, label, { so, user: user ?? so }),
       );
-      context.output.result({ label: made.label, serial: made.serial, slot: made.slot.toString() }, () => [
-        `${context.output.paint.good('ok')}    token "${made.label}"   serial ${replaceControlCharacters(made.serial)}   slot ${formatSlotId(made.slot)}`,
-        "Store the user PIN and the security officer's PIN in different places.",
-        "Only the security officer's PIN can unlock a locked user PIN.",
-        `Next: quorate hsm keygen --token ${quoteShellWord(made.label)} --label NAME`,
-      ]);
+      context.output.result(
+        { label: initialised.label, serial: initialised.serial, slot: initialised.slot.toString() },
+        () => [
+          `${context.output.paint.good('ok')}    token "${initialised.label}"   serial ${replaceControlCharacters(initialised.serial)}   slot ${formatSlotId(initialised.slot)}`,
+          "Store the user PIN and the security officer's PIN in different places.",
+          "Only the security officer's PIN can unlock a locked user PIN.",
+          `Next: quorate hsm keygen --token ${quoteShellWord(initialised.label)} --label NAME`,
+        ],
+      );
     } finally {
       so.wipe();
       user?.wipe();
@@ -87,10 +90,10 @@ async function readInitPin(
     maxPinLength,
   }: { flags: { initialised: boolean }; minPinLength: number; maxPinLength: number },
 ): Promise<Secret> {
-  const isSet = flags.initialised && option === '--so-pin-file';
+  const isExistingPin = flags.initialised && option === '--so-pin-file';
   const pin =
     file === undefined
-      ? await promptForPin(context, isSet ? `${question}, the current one` : question, `${option} FILE`)
+      ? await promptForPin(context, isExistingPin ? `${question}, the current one` : question, `${option} FILE`)
       : await readPinFile(context, file);
   try {
     const { length } = pin;
@@ -98,15 +101,15 @@ async function readInitPin(
       const bounds = maxPinLength === Infinity ? `at least ${minPinLength}` : `${minPinLength} to ${maxPinLength}`;
       throw new QuorateError('pin-unusable', `the token needs PINs of ${bounds} characters`);
     }
-    if (file !== undefined || isSet) return pin;
-    const again = await promptForPin(context, `${question}, again`);
+    if (file !== undefined || isExistingPin) return pin;
+    const confirmation = await promptForPin(context, `${question}, again`);
     try {
-      if (!pin.equals(again))
+      if (!pin.equals(confirmation))
         throw new QuorateError('pin-unusable', 'the two PINs differ', {
           hint: 'Nothing was changed. Run the command again.',
         });
     } finally {
-      again.wipe();
+      confirmation.wipe();
     }
     return pin;
   } catch (error) {
@@ -129,12 +132,14 @@ interface InitRequest {
  */
 async function selectTokenToInitialise(
   library: OutOfProcessPkcs11Library,
-  choice: HsmTokenSelector,
+  selector: HsmTokenSelector,
   { label, erase }: InitRequest,
 ): Promise<{ readonly token: HsmToken; readonly objects: string }> {
   const tokens = await library.tokens();
   const token =
-    Object.keys(choice).length > 0 ? await library.findToken(choice) : tokens.find(({ flags }) => !flags.initialised);
+    Object.keys(selector).length > 0
+      ? await library.findToken(selector)
+      : tokens.find(({ flags }) => !flags.initialised);
   if (token === undefined) {
     throw new QuorateError('hsm-token-missing', 'all HSM tokens are already initialised', {
       hint: 'To erase one of them, pass --token LABEL and --erase.',
@@ -147,8 +152,8 @@ async function selectTokenToInitialise(
   }
   if (!token.flags.initialised) {
     // Some HSM tokens report being uninitialised while in use.
-    const held = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
-    if (held === 0) return { token, objects: 'nothing' };
+    const objectCount = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
+    if (objectCount === 0) return { token, objects: 'nothing' };
     throw new QuorateError(
       'hsm-token-in-use',
       'the HSM token reports that it is not initialised, but it contains objects',

@@ -20,8 +20,8 @@ export const command = defineCommand({
   ],
   run: (context, values) =>
     withHsmSession(context, values, {}, async (session, library, token) => {
-      const offered = new Set(await library.mechanisms(token));
-      const keys = (await listHsmKeys(session)).map((key) => restrictToSupportedMechanisms(key, offered));
+      const supported = new Set(await library.mechanisms(token));
+      const keys = (await listHsmKeys(session)).map((key) => restrictToSupportedMechanisms(key, supported));
       const objects = await session.countObjects();
       const { label, serial, model, slot } = token;
       context.output.result(
@@ -38,27 +38,27 @@ function formatTokenHeader({ label, model, serial, slot }: HsmToken): string {
 
 function formatKeyTable(keys: readonly EvaluatedHsmKey[], paint: TextColours): string[] {
   if (keys.length === 0) return ['The HSM token has no keys. Create one with quorate hsm keygen.'];
-  const answer = (is: boolean | undefined, good: boolean): string => {
-    const word = is === undefined ? 'unknown' : is ? 'yes' : 'no';
-    return is === good ? word : paint.bad(word === 'unknown' ? word : word.toUpperCase());
+  const formatFlag = (value: boolean | undefined, expected: boolean): string => {
+    const word = value === undefined ? 'unknown' : value ? 'yes' : 'no';
+    return value === expected ? word : paint.bad(word === 'unknown' ? word : word.toUpperCase());
   };
   const rows = keys.map(({ label, id, type, key, mechanisms, faults }) => {
-    const worst = faults.find(({ severity }) => severity === 'unfit');
-    const fit =
+    const unfitProblem = faults.find(({ severity }) => severity === 'unfit');
+    const usableFor =
       mechanisms.length === 0
-        ? paint.bad(`nothing: ${worst?.text ?? 'not a key type for seals'}`)
+        ? paint.bad(`nothing: ${unfitProblem?.text ?? 'not a key type for seals'}`)
         : mechanisms.join(', ');
     const { sensitive, extractable, local } = key.flags;
     return key.class === 'public'
-      ? [replaceControlCharacters(label), id, type, '', '', '', fit]
+      ? [replaceControlCharacters(label), id, type, '', '', '', usableFor]
       : [
           replaceControlCharacters(label),
           id,
           type,
-          answer(sensitive, true),
-          answer(extractable, false),
-          answer(local, true),
-          fit,
+          formatFlag(sensitive, true),
+          formatFlag(extractable, false),
+          formatFlag(local, true),
+          usableFor,
         ];
   });
   const notes = keys.flatMap(({ label, faults, mechanisms }) =>

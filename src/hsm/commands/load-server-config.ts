@@ -5,7 +5,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import type { VaultServerUnixUser } from '../file-permissions.ts';
-import type { HsmConnectionContext } from '../open-seal-hsm-token.ts';
+import type { HsmConnectionContext } from '../hsm-connection.ts';
 import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 import type { Environment } from '../../core/programs/run.ts';

@@ -26,7 +26,7 @@ import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import type { HsmConnectionContext } from '../open-seal-hsm-token.ts';
+import type { HsmConnectionContext } from '../hsm-connection.ts';
 import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
 import { replaceControlCharacters } from './format-output.ts';
 
@@ -57,18 +57,18 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [path = '']) {
-    const known = buildServerEnvironment(context, values.credentials);
-    const { findings, found: seals } = checkSealConfig(await loadServerConfig(context, path), 'openbao', known);
-    const found = seals.find(({ seal }) => !seal.disabled);
-    if (found === undefined || found.seal.type !== QUORATE_KMS_SEAL_TYPE || hasErrorFinding(findings)) {
+    const serverEnv = buildServerEnvironment(context, values.credentials);
+    const { findings, found: seals } = checkSealConfig(await loadServerConfig(context, path), 'openbao', serverEnv);
+    const hsmSeal = seals.find(({ seal }) => !seal.disabled);
+    if (hsmSeal === undefined || hsmSeal.seal.type !== QUORATE_KMS_SEAL_TYPE || hasErrorFinding(findings)) {
       for (const line of renderFindings(findings, context.output.paint)) context.output.say(line);
       throw new QuorateError('document-invalid', 'this configuration has no valid seal "quorate-kms"', {
         hint: 'Run quorate hsm config --check to see the problems. This command rotates only the keys of quorate-kms seals.',
       });
     }
-    const settings = readHsmSealSettings(found, 'openbao', known);
-    const env = buildPluginEnvironment(found.plugin, known);
-    const tools = createHsmConnectionContext(context, env);
+    const settings = readHsmSealSettings(hsmSeal, 'openbao', serverEnv);
+    const env = buildPluginEnvironment(hsmSeal.plugin, serverEnv);
+    const connection = createHsmConnectionContext(context, env);
     const { label, snapshot = [] } = values;
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
@@ -76,10 +76,10 @@ export const command = defineCommand({
         'pass either --label, to create a new HSM key, or --snapshot, to see which keys are in use',
       );
     }
-    if (label === undefined) return verifySnapshots(context, settings, tools, snapshot);
-    return createNextKeys(context, settings, tools, {
+    if (label === undefined) return verifySnapshots(context, settings, connection, snapshot);
+    return createNextKeys(context, settings, connection, {
       label,
-      overriding: listSettingsOverridingKeyLabel(found.seal, readSealEnvironment(env)),
+      overriding: listSettingsOverridingKeyLabel(hsmSeal.seal, readSealEnvironment(env)),
     });
   },
 });
@@ -87,14 +87,14 @@ export const command = defineCommand({
 async function createNextKeys(
   context: CommandContext,
   settings: SealSettings,
-  tools: HsmConnectionContext,
+  connection: HsmConnectionContext,
   { label, overriding }: { readonly label: string; readonly overriding: readonly string[] },
 ): Promise<undefined> {
   const prepared: PreparedKeyRotation[] = [];
   for (const token of settings.tokens) {
     prepared.push(
       await context.output.progress(`creating a key on token "${token.name}"`, () =>
-        prepareNextSealKey(token, label, tools),
+        prepareNextSealKey(token, label, connection),
       ),
     );
   }
@@ -143,33 +143,37 @@ interface SnapshotVerdict {
 async function verifySnapshots(
   context: CommandContext,
   settings: SealSettings,
-  tools: HsmConnectionContext,
+  connection: HsmConnectionContext,
   files: readonly string[],
 ): Promise<ExitStatus> {
-  const present = await context.output.progress('checking the tokens', () => readCurrentSealKeys(settings, tools));
-  const unseen = settings.tokens.flatMap(({ name }) => (present.get(name)?.id === undefined ? [name] : []));
+  const currentKeys = await context.output.progress('checking the tokens', () =>
+    readCurrentSealKeys(settings, connection),
+  );
+  const unseen = settings.tokens.flatMap(({ name }) => (currentKeys.get(name)?.id === undefined ? [name] : []));
   const verdicts: SnapshotVerdict[] = [];
   for (const file of files) {
     const blobs = await readSnapshotKeys(resolve(context.cwd, file));
-    const all = new Map(blobs.flat().map((key) => [JSON.stringify(key), key]));
-    const needs = [...all.values()].map((key) => ({
+    const uniqueKeys = new Map(blobs.flat().map((key) => [JSON.stringify(key), key]));
+    const needs = [...uniqueKeys.values()].map((key) => ({
       ...key,
-      configured: isConfiguredSealKey(key, settings.tokens, present),
+      configured: isConfiguredSealKey(key, settings.tokens, currentKeys),
     }));
     const without = settings.tokens
-      .filter((token) => !blobs.every((keys) => keys.some((key) => isConfiguredSealKey(key, [token], present))))
+      .filter((token) => !blobs.every((keys) => keys.some((key) => isConfiguredSealKey(key, [token], currentKeys))))
       .map(({ name }) => name);
     verdicts.push({ file, blobs: blobs.length, needs, without });
   }
-  const only = verdicts.every(({ blobs, needs }) => blobs > 0 && needs.every(({ configured }) => configured));
-  const good = only && verdicts.every(({ without }) => without.length === 0);
+  const onlyConfiguredKeys = verdicts.every(
+    ({ blobs, needs }) => blobs > 0 && needs.every(({ configured }) => configured),
+  );
+  const passed = onlyConfiguredKeys && verdicts.every(({ without }) => without.length === 0);
   const { paint } = context.output;
-  context.output.result({ snapshots: verdicts, onlyConfiguredKeys: only, unseen }, () => [
+  context.output.result({ snapshots: verdicts, onlyConfiguredKeys, unseen }, () => [
     ...verdicts.flatMap(({ file, blobs, needs, without }) => [
       `${replaceControlCharacters(file)}: ${formatCount(blobs, 'blob', 'blobs')} encrypted by quorate-kms`,
       ...needs.map(
         ({ configured, ...needed }) =>
-          `  ${configured ? paint.good('in use') : paint.bad('NEEDED')}  key "${replaceControlCharacters(needed.key)}" (id ${replaceControlCharacters(needed.id)}) on token "${replaceControlCharacters(needed.token)}" (serial ${replaceControlCharacters(needed.serial)})${configured ? '' : `, which ${describeKeyMismatch(needed, settings, present)}`}`,
+          `  ${configured ? paint.good('in use') : paint.bad('NEEDED')}  key "${replaceControlCharacters(needed.key)}" (id ${replaceControlCharacters(needed.id)}) on token "${replaceControlCharacters(needed.token)}" (serial ${replaceControlCharacters(needed.serial)})${configured ? '' : `, which ${describeKeyMismatch(needed, settings, currentKeys)}`}`,
       ),
       ...without.map(
         (name) =>
@@ -180,29 +184,29 @@ async function verifySnapshots(
       (name) =>
         `${paint.warn('note')}  token "${replaceControlCharacters(name)}", or its PIN, is not available here: its key was only compared by name`,
     ),
-    good
+    passed
       ? paint.good('The snapshots use the configured HSM keys, and need no others.')
-      : only
+      : onlyConfiguredKeys
         ? paint.bad(
             "The snapshots need no old HSM key, but not every HSM token took part in encrypting the server's stored keys. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
           )
         : paint.bad('Do not destroy any old HSM key: a snapshot needs one, or its keys are unknown.'),
   ]);
-  return good ? EXIT.done : EXIT.unverified;
+  return passed ? EXIT.done : EXIT.unverified;
 }
 
 function describeKeyMismatch(
   needed: SnapshotSealKey,
   { tokens }: SealSettings,
-  present: ReadonlyMap<string, CurrentSealKey>,
+  currentKeys: ReadonlyMap<string, CurrentSealKey>,
 ): string {
-  const now = present.get(needed.token);
-  if (now !== undefined && now.serial !== needed.serial) {
-    return `is not the token that now has this name (serial ${replaceControlCharacters(now.serial)})`;
+  const current = currentKeys.get(needed.token);
+  if (current !== undefined && current.serial !== needed.serial) {
+    return `is not the token that now has this name (serial ${replaceControlCharacters(current.serial)})`;
   }
-  const isNamed = tokens.some(({ name, keyLabel }) => name === needed.token && keyLabel === needed.key);
-  if (isNamed && now?.id !== undefined)
-    return `is not the key that now has this label (id ${replaceControlCharacters(now.id)})`;
+  const hasConfiguredLabel = tokens.some(({ name, keyLabel }) => name === needed.token && keyLabel === needed.key);
+  if (hasConfiguredLabel && current?.id !== undefined)
+    return `is not the key that now has this label (id ${replaceControlCharacters(current.id)})`;
   return 'is not in the configuration';
 }
 

@@ -59,6 +59,6 @@ export const command = defineCommand({
   },
 });
 
-function formatLatency(what: string, { median, slowest }: LatencyStats): string {
-  return `${what} ${median.toFixed(2)} ms (slowest ${slowest.toFixed(2)})`;
+function formatLatency(operation: string, { median, slowest }: LatencyStats): string {
+  return `${operation} ${median.toFixed(2)} ms (slowest ${slowest.toFixed(2)})`;
 }

@@ -21,16 +21,16 @@ export const command = defineCommand({
     },
   ],
   async run(context, values) {
-    const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
+    const modulePath = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
     const { paint } = context.output;
-    if (named === '') {
-      const found = findInstalledPkcs11Libraries();
-      context.output.result({ libraries: found }, () =>
-        found.length === 0
+    if (modulePath === '') {
+      const libraries = findInstalledPkcs11Libraries();
+      context.output.result({ libraries }, () =>
+        libraries.length === 0
           ? ['No PKCS#11 library was found in the standard locations. Pass --module FILE.']
           : [
               ...formatTable(
-                found.map(({ vendor, path }) => [vendor, path]),
+                libraries.map(({ vendor, path }) => [vendor, path]),
                 ['vendor', 'library'],
               ),
               '',
@@ -70,7 +70,7 @@ function formatLibrary(path: string, { manufacturer, description, version, crypt
 
 function formatToken(token: HsmToken, mechanisms: readonly string[], paint: TextColours): string[] {
   const { label, model, manufacturer, serial, firmware, hardware } = token;
-  const [state, loud] = describePinState(token);
+  const [state, isProblem] = describePinState(token);
   return [
     paint.strong(label === '' ? '(not initialised)' : replaceControlCharacters(label)),
     ...formatTable([
@@ -78,7 +78,7 @@ function formatToken(token: HsmToken, mechanisms: readonly string[], paint: Text
       ['  serial', replaceControlCharacters(serial)],
       ['  model', `${replaceControlCharacters(model)} (${replaceControlCharacters(manufacturer)})`],
       ['  firmware', `${firmware}, hardware ${hardware}`],
-      ['  PIN', loud ? paint.bad(state) : state],
+      ['  PIN', isProblem ? paint.bad(state) : state],
     ]),
     ...(mechanisms.length === 0
       ? []

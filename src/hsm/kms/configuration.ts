@@ -148,7 +148,7 @@ export function validateSealSettings(
   env: Environment,
   disallowEnvironment = false,
 ): { readonly settings: SealSettings; readonly problems: readonly SealSettingProblem[] } {
-  const faults: SealSettingProblem[] = [];
+  const problems: SealSettingProblem[] = [];
   const common = new Map<string, string>();
   const numbered = new Map<number, Map<string, string>>();
   for (const [key, value] of config) {
@@ -159,36 +159,36 @@ export function validateSealSettings(
     } else if (isTokenKey(key) || (SEAL_KEYS as readonly string[]).includes(key)) {
       common.set(key, value);
     } else {
-      faults.push({ message: `unknown key ${JSON.stringify(key.slice(0, 60))}` });
+      problems.push({ message: `unknown key ${JSON.stringify(key.slice(0, 60))}` });
     }
   }
-  const given = disallowEnvironment ? [] : readSealEnvironment(env);
-  for (const { key, value } of given) common.set(key, value);
+  const envSettings = disallowEnvironment ? [] : readSealEnvironment(env);
+  for (const { key, value } of envSettings) common.set(key, value);
   const tokens =
     numbered.size === 0
-      ? [readToken('', common, env, faults)]
-      : mergeTokenSettings(numbered, common, faults).map(([number, values]) =>
-          readToken(`token${number}_`, values, env, faults),
+      ? [readToken('', common, env, problems)]
+      : mergeTokenSettings(numbered, common, problems).map(([number, values]) =>
+          readToken(`token${number}_`, values, env, problems),
         );
-  const whole = (key: string, least: number, most: number, otherwise: number): number =>
-    readInteger(common.get(key), key, { least, most, otherwise }, faults);
+  const readBoundedInteger = (key: string, least: number, most: number, otherwise: number): number =>
+    readInteger(common.get(key), key, { least, most, otherwise }, problems);
   const count = tokens.length;
   if (count > 1 && (common.get('threshold') ?? '') === '')
-    faults.push({ message: 'threshold is missing: set it to the number of HSM tokens required to decrypt' });
-  const threshold = whole('threshold', 1, count, 1);
-  const encryptMin = whole('encrypt_min', threshold, count, count);
-  const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
+    problems.push({ message: 'threshold is missing: set it to the number of HSM tokens required to decrypt' });
+  const threshold = readBoundedInteger('threshold', 1, count, 1);
+  const encryptMin = readBoundedInteger('encrypt_min', threshold, count, count);
+  const timeout = readBoundedInteger('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
-    faults.push({
+    problems.push({
       message: `two HSM tokens are named ${JSON.stringify(name)}; identify them by serial instead of token_label`,
     });
   }
-  if (faults.length > 0) {
-    const variables = given.map(({ variable }) => variable).join(', ');
-    if (variables !== '') faults.push({ message: `the environment sets ${variables}, which overrides the stanza` });
+  if (problems.length > 0) {
+    const variables = envSettings.map(({ variable }) => variable).join(', ');
+    if (variables !== '') problems.push({ message: `the environment sets ${variables}, which overrides the stanza` });
   }
-  return { settings: { tokens, threshold, encryptMin, timeout }, problems: faults };
+  return { settings: { tokens, threshold, encryptMin, timeout }, problems };
 }
 
 /** A setting of a seal that comes from its environment. */
@@ -214,18 +214,18 @@ function isTokenKey(key: string | undefined): key is TokenKey {
 function mergeTokenSettings(
   numbered: ReadonlyMap<number, ReadonlyMap<string, string>>,
   common: ReadonlyMap<string, string>,
-  faults: SealSettingProblem[],
+  problems: SealSettingProblem[],
 ): [number, ReadonlyMap<string, string>][] {
   const numbers = [...numbered.keys()].sort((a, b) => a - b);
-  if (numbers.length > MAX_TOKENS) faults.push({ message: `a seal can have at most ${MAX_TOKENS} HSM tokens` });
+  if (numbers.length > MAX_TOKENS) problems.push({ message: `a seal can have at most ${MAX_TOKENS} HSM tokens` });
   if (numbers.some((number, index) => number !== index + 1)) {
-    faults.push({
+    problems.push({
       message: `HSM tokens must be numbered from 1 without gaps, but the numbers are ${numbers.join(', ')}`,
     });
   }
   for (const key of common.keys()) {
     if (isTokenKey(key) && !SHARED_TOKEN_KEYS.has(key))
-      faults.push({ message: `${key} must be set for each HSM token, as in token1_${key}` });
+      problems.push({ message: `${key} must be set for each HSM token, as in token1_${key}` });
   }
   const shared = [...common].filter(([key]) => SHARED_TOKEN_KEYS.has(key));
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
@@ -236,49 +236,49 @@ function readToken(
   prefix: string,
   values: ReadonlyMap<string, string>,
   env: Environment,
-  faults: SealSettingProblem[],
+  problems: SealSettingProblem[],
 ): HsmTokenSettings {
   const text = (key: TokenKey): string | undefined => {
     const value = values.get(key) ?? '';
     return value === '' ? undefined : value;
   };
-  const fault = (key: string, what: string, missingSetting?: string): void => {
+  const report = (key: string, problem: string, missingSetting?: string): void => {
     // With several tokens, a variable can supply only the settings that all of them share.
     const canBeSupplied = missingSetting !== undefined && (prefix === '' || SHARED_TOKEN_KEYS.has(missingSetting));
-    faults.push({ message: `${prefix}${key} ${what}`, ...(canBeSupplied && { missingSetting }) });
+    problems.push({ message: `${prefix}${key} ${problem}`, ...(canBeSupplied && { missingSetting }) });
   };
   const lib = text('lib');
-  if (lib === undefined) fault('lib', 'is missing: set it to the path of the PKCS#11 library', 'lib');
-  else if (!isAbsolute(lib)) fault('lib', 'is not an absolute path');
+  if (lib === undefined) report('lib', 'is missing: set it to the path of the PKCS#11 library', 'lib');
+  else if (!isAbsolute(lib)) report('lib', 'is not an absolute path');
   const [label, serial, slotText] = [text('token_label'), text('serial'), text('slot')];
   const slot = slotText === undefined ? undefined : parseSlot(slotText);
-  if (slotText !== undefined && slot === undefined) fault('slot', 'is not a number');
+  if (slotText !== undefined && slot === undefined) report('slot', 'is not a number');
   if (label === undefined && serial === undefined && slotText === undefined) {
-    fault('token_label', 'is missing: set it, slot or serial to select the HSM token', 'token_label');
+    report('token_label', 'is missing: set it, slot or serial to select the HSM token', 'token_label');
   }
   const keyLabel = text('key_label');
   const keyId = text('key_id')?.replace(/^0x/i, '').toLowerCase();
   if (keyLabel === undefined && keyId === undefined)
-    fault('key_label', 'is missing: set it or key_id to select the HSM key', 'key_label');
-  if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) fault('key_id', 'is not hexadecimal');
+    report('key_label', 'is missing: set it or key_id to select the HSM key', 'key_label');
+  if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) report('key_id', 'is not hexadecimal');
   const mechanismText = text('mechanism');
   const mechanism = mechanismText === undefined ? undefined : parseMechanism(mechanismText);
   if (mechanismText !== undefined && mechanism === undefined) {
-    fault('mechanism', 'is neither CKM_AES_GCM nor CKM_RSA_PKCS_OAEP');
+    report('mechanism', 'is neither CKM_AES_GCM nor CKM_RSA_PKCS_OAEP');
   }
   const hashText = (text('rsa_oaep_hash') ?? 'sha256').toLowerCase().replace('-', '');
   const oaepHash = OAEP_HASHES.find((one) => one === hashText);
-  if (oaepHash === undefined) fault('rsa_oaep_hash', `is not one of ${OAEP_HASHES.join(', ')}`);
+  if (oaepHash === undefined) report('rsa_oaep_hash', `is not one of ${OAEP_HASHES.join(', ')}`);
   const flag = (key: TokenKey): boolean =>
     readFlag(text(key), () => {
-      fault(key, 'must be true or false');
+      report(key, 'must be true or false');
     });
   return {
     name: label ?? (serial === undefined ? `slot ${slotText ?? '?'}` : `serial ${serial}`),
     lib: lib ?? '',
     ...omitUndefined({ label, slot, serial, keyLabel, keyId, mechanism }),
     oaepHash: oaepHash ?? 'sha256',
-    pin: readPinSource(text, env, fault),
+    pin: readPinSource(text, env, report),
     encryptOnToken: flag('disable_software_encryption'),
     allowExtractable: flag('allow_extractable'),
   };
@@ -293,12 +293,12 @@ function parseMechanism(text: string): SealMechanism | undefined {
 function readPinSource(
   text: (key: TokenKey) => string | undefined,
   env: Environment,
-  fault: (key: string, what: string, missingSetting?: string) => void,
+  report: (key: string, problem: string, missingSetting?: string) => void,
 ): PinSource {
   const [pin, file, variable] = [text('pin'), text('pin_file'), text('pin_env')];
-  const given = [pin, file, variable].filter((one) => one !== undefined).length;
-  if (given === 0) fault('pin_file', 'is missing: set it, pin_env or pin to supply the HSM PIN', 'pin');
-  if (given > 1) fault('pin_file', 'cannot be combined with pin_env or pin');
+  const sourceCount = [pin, file, variable].filter((one) => one !== undefined).length;
+  if (sourceCount === 0) report('pin_file', 'is missing: set it, pin_env or pin to supply the HSM PIN', 'pin');
+  if (sourceCount > 1) report('pin_file', 'cannot be combined with pin_env or pin');
   // OpenBao's own seal reads these two forms of `pin`.
   const path = file ?? (pin?.startsWith('file://') === true ? pin.slice('file://'.length) : undefined);
   const name = variable ?? (pin?.startsWith('env://') === true ? pin.slice('env://'.length) : undefined);
@@ -306,19 +306,19 @@ function readPinSource(
     const folder = env['CREDENTIALS_DIRECTORY'];
     const credential = /^\$\{?CREDENTIALS_DIRECTORY\}?\/(.+)$/.exec(path)?.[1];
     if (credential !== undefined && folder === undefined) {
-      fault('pin_file', 'refers to a systemd credential, but CREDENTIALS_DIRECTORY is not set for the server');
+      report('pin_file', 'refers to a systemd credential, but CREDENTIALS_DIRECTORY is not set for the server');
     }
     const resolved = credential === undefined ? path : join(folder ?? '/', credential);
-    if (!isAbsolute(resolved)) fault('pin_file', 'is not an absolute path');
+    if (!isAbsolute(resolved)) report('pin_file', 'is not an absolute path');
     return { kind: 'file', path: resolved };
   }
   if (name !== undefined) return { kind: 'environment', name };
   return { kind: 'stanza', pin: pin ?? '' };
 }
 
-function readFlag(text: string | undefined, fault: () => void): boolean {
+function readFlag(text: string | undefined, report: () => void): boolean {
   if (text === undefined || text === 'false' || text === '0') return false;
-  if (text !== 'true' && text !== '1') fault();
+  if (text !== 'true' && text !== '1') report();
   return true;
 }
 
@@ -326,11 +326,11 @@ function readInteger(
   text: string | undefined,
   key: string,
   { least, most, otherwise }: { readonly least: number; readonly most: number; readonly otherwise: number },
-  faults: SealSettingProblem[],
+  problems: SealSettingProblem[],
 ): number {
   if (text === undefined || text === '') return otherwise;
   const value = Number(text);
   if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  faults.push({ message: `${key} must be a whole number from ${least} to ${most}` });
+  problems.push({ message: `${key} must be a whole number from ${least} to ${most}` });
   return otherwise;
 }

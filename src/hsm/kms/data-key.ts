@@ -28,15 +28,15 @@ export async function* combineShareSubsetsIntoDataKeys(
   parts: readonly Uint8Array[],
   threshold: number,
 ): AsyncGenerator<Uint8Array> {
-  for (const chosen of combinations(parts, threshold)) {
-    const [first] = chosen;
+  for (const subset of combinations(parts, threshold)) {
+    const [first] = subset;
     if (threshold === 1) {
       if (first !== undefined) yield Uint8Array.from(first);
       continue;
     }
-    const fitting = chosen.every((part) => part.length === first?.length && part.length > 1);
-    if (!fitting || new Set(chosen.map((part) => part.at(-1))).size < threshold) continue;
-    yield await combineShares(chosen);
+    const haveSameLength = subset.every((part) => part.length === first?.length && part.length > 1);
+    if (!haveSameLength || new Set(subset.map((part) => part.at(-1))).size < threshold) continue;
+    yield await combineShares(subset);
   }
 }
 
@@ -58,11 +58,11 @@ function* combinations<T>(items: readonly T[], count: number): Generator<T[]> {
 function findCandidateShares(
   envelope: SealEnvelope,
   token: HsmTokenClient,
-  all: readonly HsmTokenClient[],
+  tokens: readonly HsmTokenClient[],
 ): readonly HsmEncryptedDataKeyShare[] {
-  const own = findDataKeySharesForHsmToken(token, envelope);
-  if (own.length > 0) return own;
-  const names = new Set(all.map(({ settings }) => settings.name));
+  const matching = findDataKeySharesForHsmToken(token, envelope);
+  if (matching.length > 0) return matching;
+  const names = new Set(tokens.map(({ settings }) => settings.name));
   return envelope.shares.filter((share) => !names.has(share.token));
 }
 
@@ -82,19 +82,19 @@ export function findDataKeySharesForHsmToken(
 export async function unwrapDataKeyShare(
   token: HsmTokenClient,
   envelope: SealEnvelope,
-  all: readonly HsmTokenClient[],
+  tokens: readonly HsmTokenClient[],
 ): Promise<Uint8Array> {
   const { threshold, nonce } = envelope;
-  let last: QuorateError | undefined;
-  for (const share of findCandidateShares(envelope, token, all)) {
+  let lastError: QuorateError | undefined;
+  for (const share of findCandidateShares(envelope, token, tokens)) {
     try {
       return await token.ask('unwrap', { share, context: buildShareAad(threshold, share.token, nonce) });
     } catch (error) {
       if (!isQuorateError(error, 'hsm-decryption-failed')) throw error;
-      last = error;
+      lastError = error;
     }
   }
-  throw last ?? new QuorateError('hsm-decryption-failed', 'the stored data has no share for this HSM token');
+  throw lastError ?? new QuorateError('hsm-decryption-failed', 'the stored data has no share for this HSM token');
 }
 
 /** Decrypts a blob's data with decrypted shares. Returns undefined if they do not reconstruct its key. */

@@ -143,9 +143,9 @@ export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): S
 function readShare(value: unknown): HsmEncryptedDataKeyShare {
   const entry = isRecord(value) ? value : {};
   const text = (name: string): string => {
-    const found = entry[name];
-    if (typeof found !== 'string') throw createCorruptBlobError();
-    return found;
+    const field = entry[name];
+    if (typeof field !== 'string') throw createCorruptBlobError();
+    return field;
   };
   const mechanism = SEAL_MECHANISMS.find((one) => one === entry['mechanism']);
   const hash = OAEP_HASHES.find((one) => one === entry['hash']);

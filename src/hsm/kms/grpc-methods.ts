@@ -12,7 +12,7 @@ import {
 import { encodeProtobuf } from '../../core/protobuf.ts';
 import { HsmSeal } from './seal.ts';
 import type { GrpcMethods, GrpcUnaryHandler } from './grpc-server.ts';
-import { type SealHealth, ProcessTitleHealth } from './process-title.ts';
+import { type SealHealth, SealHealthAggregator } from './process-title.ts';
 import { HsmTokenClient } from './hsm-token-client.ts';
 import type { HsmWorkerScript } from './hsm-token-worker.ts';
 
@@ -35,29 +35,29 @@ const respondEmpty: GrpcUnaryHandler = () => Promise.resolve(EMPTY.slice());
 const SERVING = 1;
 
 /** Creates handlers for every method that OpenBao 2.7.2 calls on a KMS plugin. */
-export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods {
+export function createKmsMethods(dependencies: WrapperDependencies): GrpcMethods {
   const seals = new Map<string, HsmSeal>();
-  const { log } = surroundings;
-  const states = new ProcessTitleHealth(surroundings.tell);
+  const { log } = dependencies;
+  const states = new SealHealthAggregator(dependencies.tell);
 
-  const of = (id: string): HsmSeal => {
+  const getSeal = (id: string): HsmSeal => {
     const seal = seals.get(id);
     if (seal === undefined) throw new GrpcError(GRPC_NOT_FOUND, 'instance not found');
     return seal;
   };
   const wrapper =
     (
-      answer: (request: ReturnType<typeof decodeKmsWrapperRequest>, seal: HsmSeal) => Uint8Array | Promise<Uint8Array>,
+      handle: (request: ReturnType<typeof decodeKmsWrapperRequest>, seal: HsmSeal) => Uint8Array | Promise<Uint8Array>,
     ): GrpcUnaryHandler =>
     async (bytes) => {
       const request = decodeKmsWrapperRequest(bytes);
-      return answer(request, of(request.wrapperId));
+      return handle(request, getSeal(request.wrapperId));
     };
 
   const setConfig: GrpcUnaryHandler = async (bytes) => {
     const { config, disallowEnvironment } = decodeKmsWrapperRequest(bytes).options;
     const id = randomUUID();
-    const seal = await configure(config, disallowEnvironment, { ...surroundings, tell: states.add(id) }).catch(
+    const seal = await configure(config, disallowEnvironment, { ...dependencies, tell: states.add(id) }).catch(
       (error: unknown) => {
         states.remove(id);
         throw error;
@@ -102,7 +102,7 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
       '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFieldsResponse(SENSITIVE_SEAL_SETTINGS)),
       '/grpc.health.v1.Health/Check': () => Promise.resolve(encodeProtobuf([1, SERVING])),
       '/plugin.GRPCController/Shutdown': (bytes) => {
-        surroundings.shutdown();
+        dependencies.shutdown();
         return respondEmpty(bytes);
       },
     },

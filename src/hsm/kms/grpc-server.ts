@@ -42,19 +42,19 @@ const MAX_SESSION_MEMORY_MB = 256;
 /**
  * Creates the plugin's gRPC over TLS server, which accepts only the client with `clientCertificate`. Does not start
  * listening.
- * @param worked called on each request.
+ * @param onRequest called on each request.
  */
 export function createGrpcServer(
-  own: PluginTlsCertificate,
+  serverCertificate: PluginTlsCertificate,
   clientCertificate: string,
   methods: GrpcMethods,
-  worked: () => void,
+  onRequest: () => void,
 ): Http2SecureServer {
   const unary = new Map(Object.entries(methods.unary));
   const sessions = new Set<Http2Session>();
   const server = createSecureServer({
-    key: own.key,
-    cert: own.certificate,
+    key: serverCertificate.key,
+    cert: serverCertificate.certificate,
     ca: clientCertificate,
     requestCert: true,
     rejectUnauthorized: true,
@@ -68,7 +68,7 @@ export function createGrpcServer(
     session.on('error', () => undefined);
   });
   server.on('stream', (stream, headers) => {
-    worked();
+    onRequest();
     // The client may have cancelled the call.
     stream.on('error', () => undefined);
     const path = headers[':path'] ?? '';

@@ -28,23 +28,23 @@ export class HsmTokenClient {
   /** The HSM token and its key, such as `hsm-a/seal`. */
   readonly name: string;
   readonly #program: HsmWorkerScript;
-  readonly #timeout: number;
-  readonly #neighbours: LibraryThreads;
-  #line: HsmTokenWorker | undefined;
+  readonly #timeoutMs: number;
+  readonly #libraryThreads: LibraryThreads;
+  #worker: HsmTokenWorker | undefined;
   /** The kind of the next worker. Only the first can be a thread. */
   #kind: 'thread' | 'process' = 'thread';
   /** The number of times the library was reinitialised or its worker replaced. */
-  #renewals = 0;
+  #reinitialisations = 0;
   #pins: PinAttemptHistory = createPinAttemptHistory();
   #closed = false;
 
-  /** @param timeout for one operation, in milliseconds. */
-  constructor(settings: HsmTokenSettings, program: HsmWorkerScript, timeout: number) {
+  /** @param timeoutMs for one operation, in milliseconds. */
+  constructor(settings: HsmTokenSettings, program: HsmWorkerScript, timeoutMs: number) {
     this.settings = settings;
     this.name = formatHsmTokenAndKeyName(settings);
     this.#program = program;
-    this.#timeout = timeout;
-    this.#neighbours = getLibraryThreads(settings.lib);
+    this.#timeoutMs = timeoutMs;
+    this.#libraryThreads = getLibraryThreads(settings.lib);
   }
 
   /**
@@ -52,7 +52,7 @@ export class HsmTokenClient {
    * @throws QuorateError
    */
   async load(): Promise<void> {
-    await this.#neighbours.startInTurn(() => this.#answering().ask('load', {}));
+    await this.#libraryThreads.startInTurn(() => this.#getResponsiveWorker().ask('load', {}));
   }
 
   /**
@@ -63,72 +63,73 @@ export class HsmTokenClient {
     operation: O,
     details: HsmWorkerMethods[O]['ask'],
   ): Promise<HsmWorkerMethods[O]['answer']> {
-    const line = this.#answering();
-    const renewals = this.#renewals;
+    const worker = this.#getResponsiveWorker();
+    const reinitialisations = this.#reinitialisations;
     try {
-      return await line.ask(operation, details);
+      return await worker.ask(operation, details);
     } catch (error) {
-      if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || line.isMute) throw error;
+      if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || worker.isMute) throw error;
       // A concurrent call may already have reinitialised it.
-      if (renewals === this.#renewals) await this.#renew();
-      return this.#answering().ask(operation, details);
+      if (reinitialisations === this.#reinitialisations) await this.#reinitialise();
+      return this.#getResponsiveWorker().ask(operation, details);
     }
   }
 
   close(): void {
     this.#closed = true;
-    this.#leave();
+    this.#dropWorker();
   }
 
   /**
    * Returns a responsive worker, starting one if needed.
    * @throws QuorateError `hsm-failed` while an overdue response may still arrive.
    */
-  #answering(): HsmTokenWorker {
-    const silence = this.#line?.silence;
-    if (silence !== undefined) {
-      if (silence <= MAX_SILENT_TIMEOUTS * this.#timeout) {
-        const seconds = Math.round(silence / 1000).toString();
+  #getResponsiveWorker(): HsmTokenWorker {
+    const overdueMs = this.#worker?.silence;
+    if (overdueMs !== undefined) {
+      if (overdueMs <= MAX_SILENT_TIMEOUTS * this.#timeoutMs) {
+        const seconds = Math.round(overdueMs / 1000).toString();
         throw new QuorateError('hsm-failed', `its library hangs, and has not responded for ${seconds} s`);
       }
-      this.#leave();
+      this.#dropWorker();
     }
-    return (this.#line ??= this.#start());
+    return (this.#worker ??= this.#start());
   }
 
   /**
    * Reinitialises the library if no other thread uses it. Otherwise drops the worker, so that a new process loads it.
    */
-  async #renew(): Promise<void> {
-    this.#renewals += 1;
-    const line = this.#line;
-    if (line === undefined) return;
+  async #reinitialise(): Promise<void> {
+    this.#reinitialisations += 1;
+    const worker = this.#worker;
+    if (worker === undefined) return;
     // If this fails, the next call reports the cause.
-    if (line.isProcess || this.#neighbours.areOnly(line)) await line.ask('reinitialise', {}).catch(() => undefined);
-    else this.#leave();
+    if (worker.isProcess || this.#libraryThreads.areOnly(worker))
+      await worker.ask('reinitialise', {}).catch(() => undefined);
+    else this.#dropWorker();
   }
 
-  #leave(): void {
-    void this.#line?.end();
-    this.#line = undefined;
+  #dropWorker(): void {
+    void this.#worker?.end();
+    this.#worker = undefined;
   }
 
   #start(): HsmTokenWorker {
     if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
-    const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeout };
+    const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeoutMs };
     const kind = canLoadInProcess(this.settings.lib) ? this.#kind : 'process';
-    const line = new HsmTokenWorker(kind, this.#program, data, {
+    const worker = new HsmTokenWorker(kind, this.#program, data, {
       learnt: (pins) => {
-        if (this.#line === line) this.#pins = pins;
+        if (this.#worker === worker) this.#pins = pins;
       },
       ended: () => {
-        this.#neighbours.leave(line);
-        if (this.#line === line) this.#line = undefined;
+        this.#libraryThreads.leave(worker);
+        if (this.#worker === worker) this.#worker = undefined;
       },
     });
-    if (!line.isProcess) this.#neighbours.join(line);
+    if (!worker.isProcess) this.#libraryThreads.join(worker);
     this.#kind = 'process';
-    return line;
+    return worker;
   }
 }
 
@@ -171,10 +172,10 @@ const libraries = new Map<string, LibraryThreads>();
 
 /** Returns the threads that use the library at `path`. */
 function getLibraryThreads(path: string): LibraryThreads {
-  const real = resolveLibraryPath(path);
-  const found = libraries.get(real) ?? new LibraryThreads();
-  libraries.set(real, found);
-  return found;
+  const realPath = resolveLibraryPath(path);
+  const threads = libraries.get(realPath) ?? new LibraryThreads();
+  libraries.set(realPath, threads);
+  return threads;
 }
 
 /** The library that the threads of this process may load. */

@@ -32,39 +32,39 @@ interface TokenOutage {
  */
 export class HsmTokenGroup {
   readonly #tokens: readonly HsmTokenClient[];
-  readonly #watch: SealHealthMonitor;
-  readonly #away = new Map<HsmTokenClient, TokenOutage>();
+  readonly #health: SealHealthMonitor;
+  readonly #outages = new Map<HsmTokenClient, TokenOutage>();
   #closed = false;
 
-  constructor(tokens: readonly HsmTokenClient[], watch: SealHealthMonitor) {
+  constructor(tokens: readonly HsmTokenClient[], health: SealHealthMonitor) {
     this.#tokens = tokens;
-    this.#watch = watch;
+    this.#health = health;
   }
 
-  askAll<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>): Promise<HsmTokenCallResult<T>[]> {
-    return Promise.all(this.#tokens.map((token, index) => this.#ask(token, () => ask(token, index))));
+  askAll<T>(call: (token: HsmTokenClient, index: number) => Promise<T>): Promise<HsmTokenCallResult<T>[]> {
+    return Promise.all(this.#tokens.map((token, index) => this.#callToken(token, () => call(token, index))));
   }
 
   /** Calls the available HSM tokens, and the others only if fewer than `needed` succeed. */
   async ask<T>(
-    ask: (token: HsmTokenClient, index: number) => Promise<T>,
+    call: (token: HsmTokenClient, index: number) => Promise<T>,
     needed: number,
   ): Promise<HsmTokenCallResult<T>[]> {
-    const there = this.#tokens.filter((token) => !this.#away.has(token));
-    if (there.length === this.#tokens.length || there.length < needed) return this.askAll(ask);
-    const first = new Map<HsmTokenClient, HsmTokenCallResult<T>>();
+    const available = this.#tokens.filter((token) => !this.#outages.has(token));
+    if (available.length === this.#tokens.length || available.length < needed) return this.askAll(call);
+    const firstResults = new Map<HsmTokenClient, HsmTokenCallResult<T>>();
     await Promise.all(
       this.#tokens.map(async (token, index) => {
-        if (there.includes(token)) first.set(token, await this.#ask(token, () => ask(token, index)));
+        if (available.includes(token)) firstResults.set(token, await this.#callToken(token, () => call(token, index)));
       }),
     );
-    const isEnough = [...first.values()].filter((answer) => 'value' in answer).length >= needed;
+    const isEnough = [...firstResults.values()].filter((result) => 'value' in result).length >= needed;
     return Promise.all(
       this.#tokens.map((token, index) => {
-        const absence = this.#away.get(token);
-        if (isEnough && absence !== undefined) this.#lookFor(token, absence);
-        const answer = first.get(token) ?? (isEnough ? absence?.failed : undefined);
-        return answer === undefined ? this.#ask(token, () => ask(token, index)) : Promise.resolve(answer);
+        const outage = this.#outages.get(token);
+        if (isEnough && outage !== undefined) this.#scheduleProbe(token, outage);
+        const result = firstResults.get(token) ?? (isEnough ? outage?.failed : undefined);
+        return result === undefined ? this.#callToken(token, () => call(token, index)) : Promise.resolve(result);
       }),
     );
   }
@@ -73,60 +73,62 @@ export class HsmTokenGroup {
    * Returns the successful results.
    * @throws QuorateError `not-ready` if there are fewer than `needed`.
    */
-  enough<T>(answers: readonly HsmTokenCallResult<T>[], needed: number, what: string): HsmTokenCallSuccess<T>[] {
-    const good = answers.filter((answer) => 'value' in answer);
-    if (good.length >= needed) return good;
-    const all = this.#tokens.length;
-    const lead =
-      all === 1 ? `${what} needs the token` : `${what} needs ${needed} of ${all} tokens, ${good.length} responded`;
-    throw new QuorateError('not-ready', `${lead} (${describeHsmTokenFailures(answers)})`);
+  enough<T>(results: readonly HsmTokenCallResult<T>[], needed: number, operation: string): HsmTokenCallSuccess<T>[] {
+    const successes = results.filter((result) => 'value' in result);
+    if (successes.length >= needed) return successes;
+    const total = this.#tokens.length;
+    const summary =
+      total === 1
+        ? `${operation} needs the token`
+        : `${operation} needs ${needed} of ${total} tokens, ${successes.length} responded`;
+    throw new QuorateError('not-ready', `${summary} (${describeHsmTokenFailures(results)})`);
   }
 
   close(): void {
     this.#closed = true;
-    for (const { timer } of this.#away.values()) clearTimeout(timer);
+    for (const { timer } of this.#outages.values()) clearTimeout(timer);
     for (const token of this.#tokens) token.close();
   }
 
-  async #ask<T>(token: HsmTokenClient, ask: () => Promise<T>): Promise<HsmTokenCallResult<T>> {
+  async #callToken<T>(token: HsmTokenClient, call: () => Promise<T>): Promise<HsmTokenCallResult<T>> {
     try {
-      const value = await ask();
-      this.#isThere(token);
+      const value = await call();
+      this.#markAvailable(token);
       return { token, value };
     } catch (error) {
       const { code, message } = isQuorateError(error) ? error : { code: 'bug', message: 'an unexpected error' };
       const failed = { token, code, why: message };
       if (code === 'hsm-decryption-failed') {
-        this.#isThere(token);
-        this.#watch.refused(token.name, message);
+        this.#markAvailable(token);
+        this.#health.refused(token.name, message);
       } else {
-        this.#away.set(token, { pause: FIRST_PROBE_DELAY_MS, ...this.#away.get(token), failed });
-        this.#watch.failed(token.name, message);
+        this.#outages.set(token, { pause: FIRST_PROBE_DELAY_MS, ...this.#outages.get(token), failed });
+        this.#health.failed(token.name, message);
       }
       return failed;
     }
   }
 
-  #isThere(token: HsmTokenClient): void {
-    clearTimeout(this.#away.get(token)?.timer);
-    this.#away.delete(token);
-    this.#watch.answered(token.name);
+  #markAvailable(token: HsmTokenClient): void {
+    clearTimeout(this.#outages.get(token)?.timer);
+    this.#outages.delete(token);
+    this.#health.answered(token.name);
   }
 
-  #lookFor(token: HsmTokenClient, absence: TokenOutage): void {
-    absence.timer ??= setTimeout(() => {
-      void this.#ask(token, () => token.ask('prove', {})).then(() => {
-        const still = this.#away.get(token);
-        if (still === undefined || this.#closed) return;
-        delete still.timer;
-        still.pause = Math.min(still.pause * 2, MAX_PROBE_DELAY_MS);
-        this.#lookFor(token, still);
+  #scheduleProbe(token: HsmTokenClient, outage: TokenOutage): void {
+    outage.timer ??= setTimeout(() => {
+      void this.#callToken(token, () => token.ask('prove', {})).then(() => {
+        const ongoing = this.#outages.get(token);
+        if (ongoing === undefined || this.#closed) return;
+        delete ongoing.timer;
+        ongoing.pause = Math.min(ongoing.pause * 2, MAX_PROBE_DELAY_MS);
+        this.#scheduleProbe(token, ongoing);
       });
-    }, absence.pause).unref();
+    }, outage.pause).unref();
   }
 }
 
 /** Lists the failures as `hsm-a/seal: reason; hsm-b/seal: reason`. */
-export function describeHsmTokenFailures(answers: readonly HsmTokenCallResult<unknown>[]): string {
-  return answers.flatMap((answer) => ('why' in answer ? [`${answer.token.name}: ${answer.why}`] : [])).join('; ');
+export function describeHsmTokenFailures(results: readonly HsmTokenCallResult<unknown>[]): string {
+  return results.flatMap((result) => ('why' in result ? [`${result.token.name}: ${result.why}`] : [])).join('; ');
 }

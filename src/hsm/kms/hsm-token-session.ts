@@ -40,17 +40,21 @@ interface OpenTokenSession {
 export class HsmTokenSession {
   readonly #settings: HsmTokenSettings;
   readonly #env: Readonly<Record<string, string | undefined>>;
-  readonly #pins: PinLockoutGuard;
+  readonly #lockoutGuard: PinLockoutGuard;
   #library: Pkcs11Library | undefined;
   #opened: OpenTokenSession | undefined;
   readonly #keys = new Map<string, SealKey>();
   /** The keys that have passed a round trip. */
   readonly #proven = new Set<SealKey>();
 
-  constructor(settings: HsmTokenSettings, env: Readonly<Record<string, string | undefined>>, pins: PinLockoutGuard) {
+  constructor(
+    settings: HsmTokenSettings,
+    env: Readonly<Record<string, string | undefined>>,
+    lockoutGuard: PinLockoutGuard,
+  ) {
     this.#settings = settings;
     this.#env = env;
-    this.#pins = pins;
+    this.#lockoutGuard = lockoutGuard;
   }
 
   /**
@@ -63,10 +67,10 @@ export class HsmTokenSession {
 
   /** Encrypts the HSM token's part of a data key, with a key that has passed a round trip. */
   wrap(part: Uint8Array, context: Uint8Array): HsmEncryptedDataKeyShare & HsmKeyInSlot {
-    return this.#twice(() => {
+    return this.#withRetry(() => {
       const opened = this.#open();
       const { session } = opened;
-      const key = this.#key(session);
+      const key = this.#findConfiguredKey(session);
       this.#prove(session, key);
       return {
         ...{ token: this.#settings.name, ...toKeyInSlot(opened, key) },
@@ -80,14 +84,14 @@ export class HsmTokenSession {
    * result.
    */
   unwrap(share: HsmEncryptedDataKeyShare, context: Uint8Array): Uint8Array {
-    return this.#twice(() => {
+    return this.#withRetry(() => {
       const { session, serial } = this.#open();
-      const key = this.#keyOf(session, share);
+      const key = this.#findShareKey(session, share);
       try {
         return decrypt(session, key, share, context);
       } catch (error) {
         if (!isQuorateError(error, 'hsm-decryption-failed')) throw error;
-        const other =
+        const cause =
           serial !== share.serial
             ? `this token has the serial number ${serial}, but the token that encrypted the data had ${share.serial}`
             : key.id !== share.id
@@ -95,7 +99,7 @@ export class HsmTokenSession {
               : 'the key was replaced by another with the same name, or the data was modified';
         throw new QuorateError(
           'hsm-decryption-failed',
-          `the HSM key cannot decrypt the server's stored data: ${other}`,
+          `the HSM key cannot decrypt the server's stored data: ${cause}`,
         );
       }
     });
@@ -103,10 +107,10 @@ export class HsmTokenSession {
 
   /** Runs a full round trip with the configured key. */
   prove(): HsmKeyInSlot {
-    return this.#twice(() => {
+    return this.#withRetry(() => {
       const opened = this.#open();
       const { session } = opened;
-      const key = this.#key(session);
+      const key = this.#findConfiguredKey(session);
       this.#proven.delete(key);
       this.#prove(session, key);
       return toKeyInSlot(opened, key);
@@ -128,7 +132,7 @@ export class HsmTokenSession {
     else this.#library.reinitialise();
   }
 
-  #twice<T>(work: () => T): T {
+  #withRetry<T>(work: () => T): T {
     try {
       return work();
     } catch (error) {
@@ -172,12 +176,12 @@ export class HsmTokenSession {
   #login(session: Pkcs11Session, library: Pkcs11Library, token: HsmToken): void {
     const pin = readPin(this.#settings.pin, this.#env);
     try {
-      this.#pins.begin(pin, token);
+      this.#lockoutGuard.begin(pin, token);
       try {
-        this.#pins.accept(session.login(pin) === 'now');
+        this.#lockoutGuard.accept(session.login(pin) === 'now');
       } catch (error) {
         const { failure, pin: verdict } = classifyLoginFailure(error, library, token);
-        this.#pins.fail(failure, verdict);
+        this.#lockoutGuard.fail(failure, verdict);
         throw failure;
       }
     } finally {
@@ -185,25 +189,25 @@ export class HsmTokenSession {
     }
   }
 
-  #key(session: Pkcs11Session): SealKey {
+  #findConfiguredKey(session: Pkcs11Session): SealKey {
     const { keyLabel, keyId, mechanism } = this.#settings;
-    return this.#find(session, { label: keyLabel, id: keyId, mechanism });
+    return this.#findKey(session, { label: keyLabel, id: keyId, mechanism });
   }
 
   /** Finds the key that a share names, so that a seal still decrypts with the old key after a new one is configured. */
-  #keyOf(session: Pkcs11Session, { key, id, mechanism }: HsmEncryptedDataKeyShare): SealKey {
+  #findShareKey(session: Pkcs11Session, { key, id, mechanism }: HsmEncryptedDataKeyShare): SealKey {
     try {
-      return this.#find(session, { label: key, id: id === '' ? undefined : id, mechanism });
+      return this.#findKey(session, { label: key, id: id === '' ? undefined : id, mechanism });
     } catch (error) {
       if (!isQuorateError(error, 'hsm-key-missing')) throw error;
-      return this.#find(session, { label: this.#settings.keyLabel, id: this.#settings.keyId, mechanism });
+      return this.#findKey(session, { label: this.#settings.keyLabel, id: this.#settings.keyId, mechanism });
     }
   }
 
-  #find(session: Pkcs11Session, query: Parameters<typeof chooseKey>[1]): SealKey {
+  #findKey(session: Pkcs11Session, query: Parameters<typeof chooseKey>[1]): SealKey {
     const name = JSON.stringify([query.label, query.id, query.mechanism]);
-    const known = this.#keys.get(name);
-    if (known !== undefined) return known;
+    const cached = this.#keys.get(name);
+    if (cached !== undefined) return cached;
     const key = chooseKey(session, query, this.#settings.allowExtractable);
     this.#keys.set(name, key);
     return key;
@@ -213,9 +217,9 @@ export class HsmTokenSession {
     if (this.#proven.has(key)) return;
     const sample = new Uint8Array(randomBytes(32));
     const context = new Uint8Array(randomBytes(16));
-    const made = encrypt(session, key, sample, context, this.#settings);
-    const back = decrypt(session, key, { ...made, mechanism: key.mechanism }, context);
-    if (back.length !== sample.length || !timingSafeEqual(back, sample)) {
+    const encrypted = encrypt(session, key, sample, context, this.#settings);
+    const decrypted = decrypt(session, key, { ...encrypted, mechanism: key.mechanism }, context);
+    if (decrypted.length !== sample.length || !timingSafeEqual(decrypted, sample)) {
       throw new QuorateError('hsm-key-unfit', 'the token could not decrypt what it had just encrypted');
     }
     this.#proven.add(key);
@@ -289,30 +293,31 @@ interface KeySelector {
  * @throws QuorateError `hsm-key-missing`, `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session's methods.
  */
 function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeySelector, allowExtractable: boolean): SealKey {
-  const found = session.findKeys(buildKeyQuery({ label, id }));
-  const fitting = found.filter(
+  const keys = session.findKeys(buildKeyQuery({ label, id }));
+  const candidates = keys.filter(
     ({ class: ofClass, type }) =>
       (mechanism !== 'rsa-oaep' && ofClass === 'secret' && type === 'AES') ||
       (mechanism !== 'aes-gcm' && ofClass === 'private' && type === 'RSA'),
   );
-  const what = [...(label === undefined ? [] : [`label "${label}"`]), ...(id === undefined ? [] : [`id ${id}`])].join(
-    ' and ',
-  );
+  const description = [
+    ...(label === undefined ? [] : [`label "${label}"`]),
+    ...(id === undefined ? [] : [`id ${id}`]),
+  ].join(' and ');
   const kind = mechanism === undefined ? 'AES or RSA' : mechanism === 'aes-gcm' ? 'AES' : 'RSA';
-  const [key, ...others] = fitting;
+  const [key, ...others] = candidates;
   if (key === undefined) {
-    throw new QuorateError('hsm-key-missing', `the token has no ${kind} key with ${what}`);
+    throw new QuorateError('hsm-key-missing', `the token has no ${kind} key with ${description}`);
   }
   if (others.length > 0) {
     throw new QuorateError(
       'hsm-key-ambiguous',
-      `the token has ${fitting.length} keys with ${what}; identify one by key_id and mechanism`,
+      `the token has ${candidates.length} keys with ${description}; identify one by key_id and mechanism`,
     );
   }
   assertKeyIsSuitable(session, key, allowExtractable);
-  const own = { id: Buffer.from(key.id).toString('hex'), decrypt: key };
-  if (key.class === 'secret') return { ...own, mechanism: 'aes-gcm' };
-  return { ...own, mechanism: 'rsa-oaep', public: derivePublicKey(session, key, found) };
+  const common = { id: Buffer.from(key.id).toString('hex'), decrypt: key };
+  if (key.class === 'secret') return { ...common, mechanism: 'aes-gcm' };
+  return { ...common, mechanism: 'rsa-oaep', public: derivePublicKey(session, key, keys) };
 }
 
 function assertKeyIsSuitable(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boolean): void {
@@ -322,16 +327,16 @@ function assertKeyIsSuitable(session: Pkcs11Session, key: Pkcs11KeyInfo, allowEx
   }
   if (allowExtractable) return;
   // An unknown CKA_EXTRACTABLE counts as extractable. A non-sensitive key is accepted if its value cannot be read.
-  const wrong =
+  const weakness =
     flags.extractable !== false
       ? 'extractable'
       : flags.sensitive !== true && session.tryToReadValue(key) === 'readable'
         ? 'not sensitive'
         : undefined;
-  if (wrong === undefined) return;
+  if (weakness === undefined) return;
   throw new QuorateError(
     'hsm-key-unfit',
-    `the key is ${wrong}, so its value can be read from the token; create another one (quorate hsm keygen), or set allow_extractable = "true"`,
+    `the key is ${weakness}, so its value can be read from the token; create another one (quorate hsm keygen), or set allow_extractable = "true"`,
   );
 }
 
@@ -342,7 +347,7 @@ function assertKeyIsSuitable(session: Pkcs11Session, key: Pkcs11KeyInfo, allowEx
 function derivePublicKey(
   session: Pkcs11Session,
   key: Pkcs11KeyInfo,
-  found: readonly Pkcs11KeyInfo[],
+  keys: readonly Pkcs11KeyInfo[],
 ): NonNullable<SealKey['public']> {
   const modulus = session.modulus(key);
   if (modulus === undefined) {
@@ -351,11 +356,11 @@ function derivePublicKey(
       'the token does not reveal the modulus of the RSA key, which is needed to encrypt',
     );
   }
-  const onToken = found.find((one) => {
+  const onToken = keys.find((one) => {
     if (one.class !== 'public' || one.type !== 'RSA') return false;
-    const other = session.modulus(one);
-    return other !== undefined && Buffer.compare(modulus, other) === 0;
+    const otherModulus = session.modulus(one);
+    return otherModulus !== undefined && Buffer.compare(modulus, otherModulus) === 0;
   });
-  const told = session.publicExponent(key) ?? (onToken === undefined ? undefined : session.publicExponent(onToken));
-  return { key: createRsaPublicKey(modulus, told ?? RSA_PUBLIC_EXPONENT), onToken };
+  const exponent = session.publicExponent(key) ?? (onToken === undefined ? undefined : session.publicExponent(onToken));
+  return { key: createRsaPublicKey(modulus, exponent ?? RSA_PUBLIC_EXPONENT), onToken };
 }

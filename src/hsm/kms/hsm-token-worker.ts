@@ -38,15 +38,15 @@ interface WorkerEvents {
 export class HsmTokenWorker {
   readonly isProcess: boolean;
   readonly #host: TokenHost;
-  readonly #timeout: number;
-  readonly #waiting = new Map<number, PendingRequest>();
-  #next = 0;
-  #answered = false;
-  #silentSince: number | undefined;
-  #hasEnded = false;
+  readonly #timeoutMs: number;
+  readonly #pending = new Map<number, PendingRequest>();
+  #lastRequestId = 0;
+  #hasResponded = false;
+  #overdueSince: number | undefined;
+  #hasExited = false;
   #timer: NodeJS.Timeout | undefined;
   /** The time at which the timer fires. */
-  #watched = Infinity;
+  #timerDeadline = Infinity;
 
   /** @param timeout for one operation, in milliseconds. */
   constructor(
@@ -56,7 +56,7 @@ export class HsmTokenWorker {
     { learnt, ended }: WorkerEvents,
   ) {
     this.isProcess = kind === 'process';
-    this.#timeout = timeout;
+    this.#timeoutMs = timeout;
     const addon = program.unpackAddon();
     const start = this.isProcess ? startProcess : startThread;
     this.#host = start(
@@ -67,29 +67,29 @@ export class HsmTokenWorker {
           learnt(message.pins);
           return;
         }
-        if (!this.#answered) addon.done();
-        this.#answered = true;
-        this.#silentSince = undefined;
-        this.#waiting.get(message.id)?.settle(message);
+        if (!this.#hasResponded) addon.done();
+        this.#hasResponded = true;
+        this.#overdueSince = undefined;
+        this.#pending.get(message.id)?.settle(message);
       },
       () => {
-        this.#hasEnded = true;
+        this.#hasExited = true;
         addon.done();
         ended();
         const failure = { code: 'hsm-failed', message: 'its thread has terminated unexpectedly' } as const;
-        for (const [id, { settle }] of this.#waiting) settle({ id, failure });
+        for (const [id, { settle }] of this.#pending) settle({ id, failure });
       },
     );
   }
 
   /** Milliseconds since an overdue request was sent; undefined if none is overdue. */
   get silence(): number | undefined {
-    return this.#silentSince === undefined ? undefined : Date.now() - this.#silentSince;
+    return this.#overdueSince === undefined ? undefined : Date.now() - this.#overdueSince;
   }
 
   /** Whether the worker has exited or hangs, so that another request would be pointless. */
   get isMute(): boolean {
-    return this.#hasEnded || this.#silentSince !== undefined;
+    return this.#hasExited || this.#overdueSince !== undefined;
   }
 
   /**
@@ -100,55 +100,55 @@ export class HsmTokenWorker {
     operation: O,
     details: HsmWorkerMethods[O]['ask'],
   ): Promise<HsmWorkerMethods[O]['answer']> {
-    const timeout = this.#answered ? this.#timeout : Math.max(this.#timeout, LOAD_TIMEOUT_MS);
+    const timeout = this.#hasResponded ? this.#timeoutMs : Math.max(this.#timeoutMs, LOAD_TIMEOUT_MS);
     return new Promise((resolve, reject) => {
-      const id = (this.#next += 1);
-      const asked = Date.now();
-      this.#waiting.set(id, {
-        limit: asked + timeout,
+      const id = (this.#lastRequestId += 1);
+      const sentAt = Date.now();
+      this.#pending.set(id, {
+        limit: sentAt + timeout,
         giveUp: () => {
-          this.#silentSince ??= asked;
+          this.#overdueSince ??= sentAt;
           reject(new QuorateError('hsm-failed', `no response within ${timeout / 1000} s: its library hangs`));
         },
         settle: (reply) => {
-          this.#waiting.delete(id);
+          this.#pending.delete(id);
           if ('failure' in reply) reject(new QuorateError(reply.failure.code, reply.failure.message));
           else resolve(reply.answer);
         },
       });
       this.#host.post({ id, operation, ...details } as Parameters<TokenHost['post']>[0]);
-      this.#watchUntil(asked + timeout);
+      this.#scheduleTimeout(sentAt + timeout);
     });
   }
 
   /** Releases the session, unless the worker hangs, and terminates the worker. */
   async end(): Promise<void> {
-    if (this.#silentSince === undefined) await this.ask('release', {}).catch(() => undefined);
+    if (this.#overdueSince === undefined) await this.ask('release', {}).catch(() => undefined);
     clearTimeout(this.#timer);
-    this.#host.end(this.#silentSince !== undefined);
+    this.#host.end(this.#overdueSince !== undefined);
   }
 
   /**
-   * Ensures that the timeout timer fires by `limit`. All requests share one timer, because most finish long before it.
+   * Ensures that the timeout timer fires by `deadline`. All requests share one timer, because most finish long before it.
    */
-  #watchUntil(limit: number): void {
-    if (limit >= this.#watched) return;
+  #scheduleTimeout(deadline: number): void {
+    if (deadline >= this.#timerDeadline) return;
     clearTimeout(this.#timer);
-    this.#watched = limit;
+    this.#timerDeadline = deadline;
     this.#timer = setTimeout(() => {
       const now = Date.now();
       let next = Infinity;
-      for (const waiting of this.#waiting.values()) {
-        if (waiting.limit > now) {
-          next = Math.min(next, waiting.limit);
+      for (const pending of this.#pending.values()) {
+        if (pending.limit > now) {
+          next = Math.min(next, pending.limit);
         } else {
-          waiting.limit = Infinity;
-          waiting.giveUp();
+          pending.limit = Infinity;
+          pending.giveUp();
         }
       }
-      this.#watched = Infinity;
-      this.#watchUntil(next);
-    }, limit - Date.now());
+      this.#timerDeadline = Infinity;
+      this.#scheduleTimeout(next);
+    }, deadline - Date.now());
     this.#timer.unref();
   }
 }
@@ -170,7 +170,7 @@ interface TokenHost {
 type TokenHostStarter = (
   code: string,
   data: HsmWorkerStartupData,
-  said: (message: HsmWorkerReply | PinAttemptHistoryMessage) => void,
+  onMessage: (message: HsmWorkerReply | PinAttemptHistoryMessage) => void,
   ended: () => void,
 ) => TokenHost;
 
@@ -194,18 +194,18 @@ function workerOptions(workerData: HsmWorkerStartupData): WorkerOptions {
  * Starts a worker thread, which is cheap but cannot be terminated while it hangs.
  * @param code the worker's source.
  */
-const startThread: TokenHostStarter = (code, data, said, ended) => {
+const startThread: TokenHostStarter = (code, data, onMessage, onExit) => {
   // Loaded lazily, so that it does not delay the handshake, which the server waits for.
   const { Worker } = process.getBuiltinModule('node:worker_threads');
   const worker = new Worker(code, workerOptions(data));
   threads.set(worker, 'works');
   worker.unref();
-  worker.on('message', said);
+  worker.on('message', onMessage);
   // An error is followed by the exit event, which is handled below.
   worker.on('error', () => undefined);
   worker.on('exit', () => {
     threads.delete(worker);
-    ended();
+    onExit();
   });
   return {
     post: (request) => {
@@ -233,19 +233,19 @@ const RELAY_SCRIPT = `
   });`;
 
 /** Starts the worker in a child process, which loads a fresh copy of the library. */
-const startProcess: TokenHostStarter = (code, data, said, ended) => {
+const startProcess: TokenHostStarter = (code, data, onMessage, onExit) => {
   const { spawn } = process.getBuiltinModule('node:child_process');
   const flags = process.execArgv.slice(0, process.execArgv.indexOf('-e'));
   const child: ChildProcess = spawn(process.execPath, [...flags, '-e', RELAY_SCRIPT], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     serialization: 'advanced',
   });
-  child.on('message', said);
-  let over = false;
+  child.on('message', onMessage);
+  let hasExited = false;
   const end = (): void => {
-    if (over) return;
-    over = true;
-    ended();
+    if (hasExited) return;
+    hasExited = true;
+    onExit();
   };
   // The child could not be started, or is no longer reachable.
   child.on('error', end);

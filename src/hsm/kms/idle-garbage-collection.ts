@@ -10,14 +10,14 @@ const MIN_HEAP_GROWTH_BYTES = 1 << 20;
  */
 export function collectGarbageWhenIdle(): () => void {
   const v8 = process.getBuiltinModule('node:v8');
-  const held = (): number => v8.getHeapStatistics().used_heap_size;
+  const usedHeapBytes = (): number => v8.getHeapStatistics().used_heap_size;
   let collect: (() => void) | undefined;
-  let rest = 0;
+  let baselineBytes = 0;
   const timer = setTimeout(() => {
-    if (held() - rest < MIN_HEAP_GROWTH_BYTES) return;
+    if (usedHeapBytes() - baselineBytes < MIN_HEAP_GROWTH_BYTES) return;
     collect ??= exposeGarbageCollector();
     collect();
-    rest = held();
+    baselineBytes = usedHeapBytes();
   }, IDLE_DELAY_MS);
   timer.unref();
   return () => {

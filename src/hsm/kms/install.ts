@@ -58,10 +58,10 @@ export async function installPlugin({
   const text = await buildPluginFile(await validateNodePath(node));
   const sha256 = createHash('sha256').update(text).digest('hex');
   const path = join(await validatePluginFolder(folder), name);
-  const there = await readFile(path).catch(() => undefined);
+  const existing = await readFile(path).catch(() => undefined);
   const closed = await findInaccessiblePath(node);
   const result = { path, sha256, node, ...omitUndefined({ closed }) };
-  if (there !== undefined && Buffer.compare(there, text) === 0) {
+  if (existing !== undefined && Buffer.compare(existing, text) === 0) {
     await chmod(path, 0o755);
     await runSelfTest(path, node);
     return { ...result, unchanged: true };
@@ -107,7 +107,7 @@ async function runSelfTest(path: string, node: string): Promise<void> {
   const scratch = await mkdtemp(`${path}.check-`).catch(() => {
     throw describeUnwritable(dirname(path));
   });
-  const verdict = await new Promise<string>((resolve) => {
+  const output = await new Promise<string>((resolve) => {
     execFile(
       path,
       [PKCS11_SELF_TEST_ARGUMENT, scratch],
@@ -117,8 +117,8 @@ async function runSelfTest(path: string, node: string): Promise<void> {
       },
     );
   }).finally(() => rm(scratch, { recursive: true, force: true }));
-  if (verdict === PKCS11_SELF_TEST_RESULTS.loaded) return;
-  if (verdict === PKCS11_SELF_TEST_RESULTS.refused) {
+  if (output === PKCS11_SELF_TEST_RESULTS.loaded) return;
+  if (output === PKCS11_SELF_TEST_RESULTS.refused) {
     throw new QuorateError('program-failed', `${node} cannot load the plugin's PKCS#11 addon`, {
       hint: "The plugin's PKCS#11 addon was built for another processor or C library. Build it on this machine: in a source checkout, run sh bin/setup --package.",
     });
@@ -130,12 +130,12 @@ async function runSelfTest(path: string, node: string): Promise<void> {
 
 /** Renders the plugin's lines for the server's configuration, without the seal stanza. */
 export function renderPluginStanza({ path, sha256 }: Pick<InstalledPlugin, 'path' | 'sha256'>): string[] {
-  const at = path.lastIndexOf('/');
+  const separator = path.lastIndexOf('/');
   return [
-    `plugin_directory = "${path.slice(0, at)}"`,
+    `plugin_directory = "${path.slice(0, separator)}"`,
     '',
     'plugin "kms" "quorate-kms" {',
-    `  command   = "${path.slice(at + 1)}"`,
+    `  command   = "${path.slice(separator + 1)}"`,
     `  sha256sum = "${sha256}"`,
     '}',
   ];

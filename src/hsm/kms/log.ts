@@ -50,10 +50,10 @@ const [MAX_FORWARDED_BYTES, MAX_FORWARDED_LINES, MAX_LINE_CHARACTERS] = [16 << 1
  * Forwards the output of vendors' libraries to the server's log, in the format that the server displays. Drops lines
  * that contain a PIN, as call traces do.
  * @param file replaces standard error from now on.
- * @param pins returns the current PINs, which are wiped after use.
+ * @param readPins returns the current PINs, which are wiped after use.
  * @returns a function that flushes the remaining output, to call at exit.
  */
-export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: () => readonly Secret[]): () => void {
+export function logPkcs11LibraryOutput(file: string, log: PluginLogger, readPins: () => readonly Secret[]): () => void {
   closeSync(STDERR);
   // The file gets the lowest free descriptor, which is now 2.
   openSync(file, 'a+', 0o600);
@@ -63,19 +63,19 @@ export function logPkcs11LibraryOutput(file: string, log: PluginLogger, pins: ()
     const bytes = Buffer.alloc(Math.min(size, MAX_FORWARDED_BYTES));
     readSync(STDERR, bytes, 0, bytes.length, 0);
     ftruncateSync(STDERR, 0);
-    const held = pins();
+    const currentPins = readPins();
     const lines = bytes
       .toString()
       .split('\n')
       .filter((line) => line.trim() !== '');
     for (const line of lines.slice(0, MAX_FORWARDED_LINES)) {
-      if (!held.some((pin) => containsPin(line, pin)))
+      if (!currentPins.some((pin) => containsPin(line, pin)))
         log('info', `from a PKCS#11 library: ${line.slice(0, MAX_LINE_CHARACTERS)}`);
     }
     if (lines.length > MAX_FORWARDED_LINES || size > MAX_FORWARDED_BYTES)
       log('info', 'from a PKCS#11 library: more lines, which were left out');
     bytes.fill(0);
-    for (const pin of held) pin.wipe();
+    for (const pin of currentPins) pin.wipe();
   };
   setInterval(forward, FORWARD_INTERVAL_MS).unref();
   return forward;

@@ -24,9 +24,9 @@ async function main([file = '', action, folder]: readonly string[]): Promise<voi
 }
 
 main(process.argv.slice(1)).catch((error: unknown) => {
-  const words = isQuorateError(error) ? error.message : `an unexpected error (${getErrorName(error)}); this is a bug`;
-  if (process.stderr.isTTY) writeSync(2, `error  ${words}\n`);
-  else writeToServerLog('error', `quorate-kms does not start: ${words}`);
+  const message = isQuorateError(error) ? error.message : `an unexpected error (${getErrorName(error)}); this is a bug`;
+  if (process.stderr.isTTY) writeSync(2, `error  ${message}\n`);
+  else writeToServerLog('error', `quorate-kms does not start: ${message}`);
   process.exitCode = 1;
 });
 

@@ -50,13 +50,13 @@ export function createPinAttemptHistory(): PinAttemptHistory {
  * more attempt if it was correct before or the token has not counted a wrong PIN.
  */
 export class PinLockoutGuard {
-  #known: PinAttemptHistory;
-  readonly #tell: (known: PinAttemptHistory) => void;
+  #history: PinAttemptHistory;
+  readonly #onChange: (history: PinAttemptHistory) => void;
 
-  /** @param tell called on each change, including before a login, which may never return. */
-  constructor(known: PinAttemptHistory, tell: (known: PinAttemptHistory) => void) {
-    this.#known = known;
-    this.#tell = tell;
+  /** @param onChange called on each change, including before a login, which may never return. */
+  constructor(history: PinAttemptHistory, onChange: (history: PinAttemptHistory) => void) {
+    this.#history = history;
+    this.#onChange = onChange;
   }
 
   /**
@@ -64,19 +64,19 @@ export class PinLockoutGuard {
    * @throws QuorateError the HSM token's earlier error for this PIN.
    */
   begin(pin: Secret, token: HsmToken): void {
-    const { salt, accepted } = this.#known;
+    const { salt, accepted } = this.#history;
     const digest = pin.expose((bytes) => createHmac('sha256', salt).update(bytes).digest('hex'));
-    this.#judgeUnanswered(token);
-    const refused = this.#known.refused.get(digest);
+    this.#resolveUnanswered(token);
+    const refused = this.#history.refused.get(digest);
     if (refused !== undefined && (refused.again ?? Infinity) > Date.now()) {
-      const until =
+      const retryNote =
         refused.again !== undefined
           ? 'quorate-kms will try it once more in a few seconds'
           : `quorate-kms will not try this PIN again${refused.code === 'pin-unclear' ? ' until the server is restarted' : ''}`;
-      throw new QuorateError(refused.code, `${refused.message}; ${until}`);
+      throw new QuorateError(refused.code, `${refused.message}; ${retryNote}`);
     }
     const attempt = `${digest} ${token.serial}`;
-    this.#change({
+    this.#update({
       ...omitUndefined({ accepted }),
       unanswered: { digest, attempt, counted: token.flags.userPinCountLow },
     });
@@ -87,58 +87,67 @@ export class PinLockoutGuard {
    * @param checked whether the HSM token actually verified the PIN.
    */
   accept(checked: boolean): void {
-    const { unanswered, accepted, refused } = this.#known;
+    const { unanswered, accepted, refused } = this.#history;
     if (checked && unanswered !== undefined) {
-      this.#known = {
-        ...this.#known,
+      this.#history = {
+        ...this.#history,
         refused: new Map([...refused].filter(([digest]) => digest !== unanswered.digest)),
       };
     }
-    const right = checked ? unanswered?.attempt : accepted;
-    this.#change(omitUndefined({ accepted: right }));
+    const acceptedAttempt = checked ? unanswered?.attempt : accepted;
+    this.#update(omitUndefined({ accepted: acceptedAttempt }));
   }
 
   fail(failure: QuorateError, pin: HsmLoginFailureKind): void {
-    const { unanswered, accepted } = this.#known;
+    const { unanswered, accepted } = this.#history;
     if (pin === 'blameless') {
-      this.#change(omitUndefined({ accepted }));
+      this.#update(omitUndefined({ accepted }));
       return;
     }
     // If the PIN was correct before, the device has most likely failed.
-    const wasRight = accepted !== undefined && accepted === unanswered?.attempt;
-    this.#refuse(unanswered?.digest, failure, wasRight ? 0 : pin === 'uncounted' ? PIN_RETRY_DELAY_MS : undefined);
+    const wasAccepted = accepted !== undefined && accepted === unanswered?.attempt;
+    this.#recordRejection(
+      unanswered?.digest,
+      failure,
+      wasAccepted ? 0 : pin === 'uncounted' ? PIN_RETRY_DELAY_MS : undefined,
+    );
   }
 
   /**
    * Resolves a login that got no response. The PIN counts as correct if it was correct before and the HSM token has not
    * counted a wrong PIN since.
    */
-  #judgeUnanswered({ flags }: HsmToken): void {
-    const { unanswered, accepted } = this.#known;
+  #resolveUnanswered({ flags }: HsmToken): void {
+    const { unanswered, accepted } = this.#history;
     if (unanswered === undefined) return;
     const counted = flags.userPinLocked || flags.userPinFinalTry || (flags.userPinCountLow && !unanswered.counted);
     if (accepted === unanswered.attempt && !counted) {
-      this.#change({ accepted });
+      this.#update({ accepted });
       return;
     }
     const failure = new QuorateError('pin-unclear', 'the token did not respond to a login, so the PIN may be wrong');
-    this.#refuse(unanswered.digest, failure, hasCountedWrongPin(flags) ? undefined : PIN_RETRY_DELAY_MS);
+    this.#recordRejection(unanswered.digest, failure, hasCountedWrongPin(flags) ? undefined : PIN_RETRY_DELAY_MS);
   }
 
-  /** @param pause milliseconds until the PIN's only retry, if it has not had one; undefined for no retry. */
-  #refuse(digest: string | undefined, { code, message }: QuorateError, pause: number | undefined): void {
-    const refused = new Map(this.#known.refused);
+  /** @param retryDelayMs milliseconds until the PIN's only retry, if it has not had one; undefined for no retry. */
+  #recordRejection(
+    digest: string | undefined,
+    { code, message }: QuorateError,
+    retryDelayMs: number | undefined,
+  ): void {
+    const refused = new Map(this.#history.refused);
     const isFirst = digest !== undefined && !refused.has(digest);
-    const again = code === 'pin-unclear' && isFirst && pause !== undefined ? { again: Date.now() + pause } : {};
+    const again =
+      code === 'pin-unclear' && isFirst && retryDelayMs !== undefined ? { again: Date.now() + retryDelayMs } : {};
     if (digest !== undefined) refused.set(digest, { code, message, ...again });
-    this.#known = { ...this.#known, refused };
-    this.#change({});
+    this.#history = { ...this.#history, refused };
+    this.#update({});
   }
 
-  #change(changes: Pick<PinAttemptHistory, 'accepted' | 'unanswered'>): void {
-    const { salt, refused } = this.#known;
-    this.#known = { salt, refused, ...changes };
-    this.#tell(this.#known);
+  #update(changes: Pick<PinAttemptHistory, 'accepted' | 'unanswered'>): void {
+    const { salt, refused } = this.#history;
+    this.#history = { salt, refused, ...changes };
+    this.#onChange(this.#history);
   }
 }
 

@@ -21,23 +21,23 @@ export function readPin(source: PinSource, env: Environment): Secret {
 /**
  * Extracts the PIN from a source's content: removes one trailing line ending, and rejects anything else ambiguous. All
  * sources use this rule, so that an HSM token always receives the same PIN that was set.
- * @param held is wiped.
+ * @param content is wiped.
  * @param source the source's name, for messages.
  * @throws QuorateError `pin-unusable` if the PIN is empty, is not UTF-8, or contains a control character such as a
  * second line ending.
  */
-export function validateHsmPin(held: Secret, source: string): Secret {
+export function validateHsmPin(content: Secret, source: string): Secret {
   try {
-    return held.expose((bytes) => {
+    return content.expose((bytes) => {
       const pin = bytes.subarray(0, lengthWithoutLineEnd(bytes));
-      const why = pin.length === 0 ? 'contains no PIN' : findPinProblem(pin);
-      if (why === undefined) return new Secret(pin);
-      throw new QuorateError('pin-unusable', `${source} ${why}`, {
+      const problem = pin.length === 0 ? 'contains no PIN' : findPinProblem(pin);
+      if (problem === undefined) return new Secret(pin);
+      throw new QuorateError('pin-unusable', `${source} ${problem}`, {
         hint: 'Nothing was sent to the HSM token. A PIN must be one line of text. To create a PIN file: printf %s PIN > FILE',
       });
     });
   } finally {
-    held.wipe();
+    content.wipe();
   }
 }
 
@@ -51,8 +51,8 @@ function findPinProblem(pin: Uint8Array): string | undefined {
   if (!isUtf8(pin) || Buffer.from(pin.buffer, pin.byteOffset, pin.length).includes('\ufffd')) {
     return 'is not valid UTF-8, so the HSM token would receive a different PIN';
   }
-  const isControl = (byte: number, at: number): boolean =>
-    byte < 0x20 || byte === 0x7f || (byte < 0xa0 && pin[at - 1] === 0xc2);
+  const isControl = (byte: number, index: number): boolean =>
+    byte < 0x20 || byte === 0x7f || (byte < 0xa0 && pin[index - 1] === 0xc2);
   return pin.some(isControl)
     ? 'contains a second line or a control character, which is not allowed in a PIN'
     : undefined;

@@ -70,11 +70,11 @@ export class PluginBundle {
     }
   }
 
-  #read(length: number, beforeEnd: number): Buffer {
+  #read(length: number, offsetFromEnd: number): Buffer {
     const file = openSync(this.file, 'r');
     try {
       const bytes = Buffer.allocUnsafeSlow(length);
-      readSync(file, bytes, 0, length, fstatSync(file).size - beforeEnd);
+      readSync(file, bytes, 0, length, fstatSync(file).size - offsetFromEnd);
       return bytes;
     } finally {
       closeSync(file);
@@ -93,11 +93,11 @@ export function createAddonLoadError(path: string): QuorateError {
 /** Creates the error for an unwritable temporary folder, including the remedy. */
 export function createTempFolderError(folder: string, error: unknown): QuorateError {
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-  const elsewhere = "set TMPDIR to another folder in the plugin stanza's env setting";
+  const fix = "set TMPDIR to another folder in the plugin stanza's env setting";
   return new QuorateError(
     'file-invalid',
     code === 'ENOSPC' || code === 'EDQUOT'
-      ? `the disk with ${folder} is full (${code}): free some space, or ${elsewhere}`
-      : `cannot write to ${folder} (${code}): ${elsewhere}`,
+      ? `the disk with ${folder} is full (${code}): free some space, or ${fix}`
+      : `cannot write to ${folder} (${code}): ${fix}`,
   );
 }

@@ -49,13 +49,13 @@ const EXIT_WAIT_MS = 500;
 export class KmsPluginClient {
   readonly log: LogEntry[] = [];
   readonly #child: ChildProcess;
-  readonly #timeout: number;
+  readonly #timeoutMs: number;
   #session: ClientHttp2Session | undefined;
-  #wrapper = '';
+  #wrapperId = '';
 
   private constructor(child: ChildProcess, timeout: number) {
     this.#child = child;
-    this.#timeout = timeout;
+    this.#timeoutMs = timeout;
   }
 
   /**
@@ -71,16 +71,16 @@ export class KmsPluginClient {
     timeout = CALL_TIMEOUT_MS,
   }: PluginLaunchOptions): Promise<KmsPluginClient> {
     await checkDigest(command, sha256);
-    const own = generatePluginCertificate({ client: true });
-    const [program = '', ...words] = [...(user === undefined ? [] : buildSetprivPrefix(user)), command, ...args];
-    const child = spawn(program, words, {
+    const clientCertificate = generatePluginCertificate({ client: true });
+    const [program = '', ...programArgs] = [...(user === undefined ? [] : buildSetprivPrefix(user)), command, ...args];
+    const child = spawn(program, programArgs, {
       env: {
         ...env,
         [PLUGIN_MAGIC_COOKIE.name]: PLUGIN_MAGIC_COOKIE.value,
         PLUGIN_PROTOCOL_VERSIONS: '1',
         PLUGIN_MIN_PORT: '10000',
         PLUGIN_MAX_PORT: '25000',
-        PLUGIN_CLIENT_CERT: own.certificate,
+        PLUGIN_CLIENT_CERT: clientCertificate.certificate,
       },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -88,7 +88,7 @@ export class KmsPluginClient {
     try {
       plugin.#readLog();
       const handshake = await plugin.#handshake();
-      await plugin.#connect(handshake, own);
+      await plugin.#connect(handshake, clientCertificate);
       return plugin;
     } catch (error) {
       child.kill('SIGKILL');
@@ -105,34 +105,34 @@ export class KmsPluginClient {
    * @throws QuorateError `program-failed` with the plugin's error, like all calls.
    */
   async setConfig(config: Readonly<Record<string, string>>): Promise<void> {
-    const answer = decodeProtobuf(await this.call('/pb.Wrapper/SetConfig', encodeSetConfigRequest(config)));
-    this.#wrapper = readStringField(answer, 1);
+    const response = decodeProtobuf(await this.call('/pb.Wrapper/SetConfig', encodeSetConfigRequest(config)));
+    this.#wrapperId = readStringField(response, 1);
     // The server holds these two streams open from the start.
-    for (const path of ['/plugin.GRPCStdio/StreamStdio', '/plugin.GRPCBroker/StartStream']) this.#open(path);
+    for (const path of ['/plugin.GRPCStdio/StreamStdio', '/plugin.GRPCBroker/StartStream']) this.#openStream(path);
   }
 
   async type(): Promise<string> {
-    return readStringField(decodeProtobuf(await this.#wrapped('Type')), 10);
+    return readStringField(decodeProtobuf(await this.#callWrapper('Type')), 10);
   }
 
   async keyId(): Promise<string> {
-    return readStringField(decodeProtobuf(await this.#wrapped('KeyId')), 10);
+    return readStringField(decodeProtobuf(await this.#callWrapper('KeyId')), 10);
   }
 
   async init(): Promise<void> {
-    await this.#wrapped('Init');
+    await this.#callWrapper('Init');
   }
 
   async encrypt(plaintext: Uint8Array): Promise<BlobInfo> {
-    return decodeBlobInfo(readBytesField(decodeProtobuf(await this.#wrapped('Encrypt', plaintext)), 10));
+    return decodeBlobInfo(readBytesField(decodeProtobuf(await this.#callWrapper('Encrypt', plaintext)), 10));
   }
 
   async decrypt(blob: BlobInfo): Promise<Uint8Array> {
-    return readBytesField(decodeProtobuf(await this.#wrapped('Decrypt', encodeBlobInfo(blob))), 10);
+    return readBytesField(decodeProtobuf(await this.#callWrapper('Decrypt', encodeBlobInfo(blob))), 10);
   }
 
   async finalize(): Promise<void> {
-    await this.#wrapped('Finalize');
+    await this.#callWrapper('Finalize');
   }
 
   /**
@@ -140,14 +140,14 @@ export class KmsPluginClient {
    * @returns whether it exited by itself in time.
    */
   async stop(): Promise<boolean> {
-    if (this.#ended) return true;
+    if (this.#hasExited) return true;
     const exited = once(this.#child, 'exit');
     let killed = false;
     const timer = setTimeout(() => {
       killed = true;
       this.#child.kill('SIGKILL');
     }, STOP_TIMEOUT_MS);
-    if (this.#wrapper !== '') await this.finalize().catch(() => undefined);
+    if (this.#wrapperId !== '') await this.finalize().catch(() => undefined);
     await this.call('/plugin.GRPCController/Shutdown', encodeProtobuf()).catch(() => undefined);
     await exited;
     clearTimeout(timer);
@@ -156,7 +156,7 @@ export class KmsPluginClient {
   }
 
   async kill(): Promise<void> {
-    if (this.#ended) return;
+    if (this.#hasExited) return;
     const exited = once(this.#child, 'exit');
     this.#child.kill('SIGKILL');
     await exited;
@@ -176,7 +176,7 @@ export class KmsPluginClient {
       });
       const chunks: Uint8Array[] = [];
       let failure: GrpcError | undefined;
-      stream.setTimeout(this.#timeout, () => {
+      stream.setTimeout(this.#timeoutMs, () => {
         stream.close();
       });
       stream.on('response', (headers) => {
@@ -193,34 +193,34 @@ export class KmsPluginClient {
         if (failure === undefined && body.length > 0) resolve(decodeGrpcFrame(body));
         else if (failure !== undefined) reject(this.#failure(failure.message));
         else
-          void this.#whyGone().then((why) => {
-            reject(this.#failure(`no response to ${path}: ${why}`));
+          void this.#describeNoResponse().then((reason) => {
+            reject(this.#failure(`no response to ${path}: ${reason}`));
           });
       });
       stream.end(encodeGrpcFrame(request));
     });
   }
 
-  get #ended(): boolean {
+  get #hasExited(): boolean {
     return this.#child.exitCode !== null || this.#child.signalCode !== null;
   }
 
   /**
    * Describes why the plugin did not respond. Waits briefly, because its exit is reported after the connection closes.
    */
-  async #whyGone(): Promise<string> {
-    if (!this.#ended) await Promise.race([once(this.#child, 'exit'), sleep(EXIT_WAIT_MS)]);
+  async #describeNoResponse(): Promise<string> {
+    if (!this.#hasExited) await Promise.race([once(this.#child, 'exit'), sleep(EXIT_WAIT_MS)]);
     const { exitCode, signalCode } = this.#child;
-    return this.#ended
+    return this.#hasExited
       ? `the plugin has terminated (${signalCode ?? `status ${String(exitCode)}`})`
       : 'the plugin does not respond';
   }
 
-  #wrapped(method: string, field10: Uint8Array = new Uint8Array()): Promise<Uint8Array> {
-    return this.call(`/pb.Wrapper/${method}`, encodeProtobuf([1, this.#wrapper], [10, field10]));
+  #callWrapper(method: string, field10: Uint8Array = new Uint8Array()): Promise<Uint8Array> {
+    return this.call(`/pb.Wrapper/${method}`, encodeProtobuf([1, this.#wrapperId], [10, field10]));
   }
 
-  #open(path: string): void {
+  #openStream(path: string): void {
     const stream = this.#session?.request({ ':method': 'POST', ':path': path, 'content-type': GRPC_CONTENT_TYPE });
     stream?.on('error', () => undefined);
   }
@@ -254,25 +254,25 @@ export class KmsPluginClient {
       });
       setTimeout(() => {
         resolve('');
-      }, this.#timeout).unref();
+      }, this.#timeoutMs).unref();
     });
     const handshake = readHandshake(await line);
     if (handshake !== undefined) return handshake;
-    const said = this.log.at(-1)?.message;
-    throw this.#failure(said ?? 'the plugin did not complete the handshake');
+    const lastMessage = this.log.at(-1)?.message;
+    throw this.#failure(lastMessage ?? 'the plugin did not complete the handshake');
   }
 
   async #connect(
     { socket, certificate }: PluginHandshake,
-    own: ReturnType<typeof generatePluginCertificate>,
+    clientCertificate: ReturnType<typeof generatePluginCertificate>,
   ): Promise<void> {
     const session = connectHttp2('https://localhost', {
       createConnection: () =>
         connectTls({
           path: socket,
           ca: encodeCertificatePem(certificate),
-          cert: own.certificate,
-          key: own.key,
+          cert: clientCertificate.certificate,
+          key: clientCertificate.key,
           servername: 'localhost',
           ALPNProtocols: ['h2'],
           minVersion: 'TLSv1.2',

@@ -46,13 +46,13 @@ export async function runPlugin(
   const forward = logPkcs11LibraryOutput(join(folder.path, 'messages'), writeToServerLog, () =>
     readAvailablePins(pins, env),
   );
-  const end = (): void => {
+  const terminate = (): void => {
     forward();
     folder.remove();
     // A thread that hangs in a library would block a graceful exit.
     process.kill(process.pid, 'SIGKILL');
   };
-  const own = generatePluginCertificate();
+  const certificate = generatePluginCertificate();
   const methods = createKmsMethods({
     env,
     log: writeToServerLog,
@@ -66,9 +66,9 @@ export async function runPlugin(
     keepBack: (sources) => {
       for (const source of sources) pins.add(source);
     },
-    shutdown: () => void leave(),
+    shutdown: () => void shutDown(),
   });
-  const server = createGrpcServer(own, launch.clientCertificate, methods, collectGarbageWhenIdle());
+  const server = createGrpcServer(certificate, launch.clientCertificate, methods, collectGarbageWhenIdle());
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) => {
       folder.remove();
@@ -76,34 +76,34 @@ export async function runPlugin(
     });
     server.listen(folder.socket, resolve);
   });
-  const watch = watchParent(end, parent);
+  const parentTimer = watchParent(terminate, parent);
   // The server logs an exit by SIGKILL as an error, so it is used only if the process does not exit otherwise.
-  async function leave(): Promise<void> {
-    for (let look = 0; look < MAX_SHUTDOWN_POLLS && (look === 0 || readWorkerThreadState() === 'some'); look += 1)
+  async function shutDown(): Promise<void> {
+    for (let poll = 0; poll < MAX_SHUTDOWN_POLLS && (poll === 0 || readWorkerThreadState() === 'some'); poll += 1)
       await sleep(SHUTDOWN_POLL_INTERVAL_MS);
     if (readWorkerThreadState() !== 'none') {
-      end();
+      terminate();
       return;
     }
-    clearInterval(watch);
+    clearInterval(parentTimer);
     server.close();
-    setTimeout(end, SHUTDOWN_POLL_INTERVAL_MS * 2).unref();
+    setTimeout(terminate, SHUTDOWN_POLL_INTERVAL_MS * 2).unref();
   }
   process.on('uncaughtException', (error) => {
     writeToServerLog(
       'error',
       `an unexpected error (${error.name}); this is a bug, and the server will restart quorate-kms`,
     );
-    end();
+    terminate();
   });
   process.on('exit', () => {
     rmSync(folder.path, { recursive: true, force: true });
   });
   try {
-    writeSync(1, formatHandshakeLine(folder.socket, own.der, launch.multiplexField));
+    writeSync(1, formatHandshakeLine(folder.socket, certificate.der, launch.multiplexField));
   } catch {
     // The server has already exited, so no client will connect.
-    end();
+    terminate();
   }
 }
 
@@ -149,12 +149,12 @@ function createSocketFolder(parent: string | undefined): {
   return { path, socket, remove };
 }
 
-/** Calls `gone` once `parent`, which launched this process, has exited for any reason. Returns the timer. */
-function watchParent(gone: () => void, parent: number): NodeJS.Timeout {
+/** Calls `onExit` once `parent`, which launched this process, has exited for any reason. Returns the timer. */
+function watchParent(onExit: () => void, parent: number): NodeJS.Timeout {
   const timer = setInterval(() => {
     if (process.ppid === parent) return;
     clearInterval(timer);
-    gone();
+    onExit();
   }, PARENT_POLL_INTERVAL_MS);
   timer.unref();
   return timer;

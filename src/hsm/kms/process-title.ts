@@ -13,12 +13,12 @@ export interface SealHealth {
 }
 
 /** Merges the health of all seals in the process for its title. A server has two seals during a migration. */
-export class ProcessTitleHealth {
+export class SealHealthAggregator {
   readonly #states = new Map<string, SealHealth>();
-  readonly #tell: (state: SealHealth) => void;
+  readonly #onChange: (state: SealHealth) => void;
 
-  constructor(tell: (state: SealHealth) => void) {
-    this.#tell = tell;
+  constructor(onChange: (state: SealHealth) => void) {
+    this.#onChange = onChange;
   }
 
   /**
@@ -30,18 +30,20 @@ export class ProcessTitleHealth {
     return (state) => {
       if (!this.#states.has(id)) return;
       this.#states.set(id, state);
-      this.#tellAll();
+      this.#publish();
     };
   }
 
   remove(id: string): void {
-    if (this.#states.delete(id)) this.#tellAll();
+    if (this.#states.delete(id)) this.#publish();
   }
 
-  #tellAll(): void {
-    const all = [...this.#states.values()];
-    const union = (of: (state: SealHealth) => readonly string[]): readonly string[] => [...new Set(all.flatMap(of))];
-    this.#tell({ missing: union(({ missing }) => missing), away: union(({ away }) => away) });
+  #publish(): void {
+    const states = [...this.#states.values()];
+    const union = (select: (state: SealHealth) => readonly string[]): readonly string[] => [
+      ...new Set(states.flatMap(select)),
+    ];
+    this.#onChange({ missing: union(({ missing }) => missing), away: union(({ away }) => away) });
   }
 }
 
@@ -68,7 +70,7 @@ export function parseProcessTitle(commandLine: string, program: string): SealHea
   const start = `quorate-kms ${program}: `;
   if (!commandLine.startsWith(start)) return undefined;
   const parts = commandLine.slice(start.length).replace(/\0+$/, '').split('; ');
-  const listed = (words: string): readonly string[] =>
-    parts.flatMap((part) => (part.startsWith(words) ? part.slice(words.length).split(', ') : []));
-  return { missing: listed(DEGRADED_PREFIX), away: listed(NO_RESPONSE_PREFIX) };
+  const readNames = (prefix: string): readonly string[] =>
+    parts.flatMap((part) => (part.startsWith(prefix) ? part.slice(prefix.length).split(', ') : []));
+  return { missing: readNames(DEGRADED_PREFIX), away: readNames(NO_RESPONSE_PREFIX) };
 }

@@ -12,45 +12,45 @@ export class SealHealthMonitor {
   readonly holders = new ShareHolderTracker();
   readonly #names: readonly string[];
   readonly #log: PluginLogger;
-  readonly #tell: (state: SealHealth) => void;
-  readonly #away = new Map<string, string>();
+  readonly #onChange: (state: SealHealth) => void;
+  readonly #unreachableTokens = new Map<string, string>();
   /** The last decryption error of each HSM token. */
-  readonly #refused = new Map<string, string>();
+  readonly #decryptionErrors = new Map<string, string>();
   /** The HSM tokens that hold no share of a stored key. */
   #missing: readonly string[] = [];
 
   /**
    * @param names the names of all HSM tokens.
-   * @param tell called with the state at the start and on each change.
+   * @param onChange called with the state at the start and on each change.
    */
-  constructor(names: readonly string[], log: PluginLogger, tell: (state: SealHealth) => void) {
+  constructor(names: readonly string[], log: PluginLogger, onChange: (state: SealHealth) => void) {
     this.#names = names;
     this.#log = log;
-    this.#tell = tell;
-    this.#changed();
+    this.#onChange = onChange;
+    this.#publish();
   }
 
   answered(name: string): void {
-    if (!this.#away.delete(name)) return;
+    if (!this.#unreachableTokens.delete(name)) return;
     this.#log('info', `token ${name} responds again`);
-    this.#changed();
+    this.#publish();
   }
 
-  failed(name: string, why: string): void {
+  failed(name: string, reason: string): void {
     // Ignore the elapsed seconds, so that the same failure is not logged again.
-    const gist = why.replace(/\d+ s$/, '');
-    if (this.#away.get(name) === gist) return;
-    this.#away.set(name, gist);
-    this.#log('warn', `token ${name} does not respond: ${why}`);
-    this.#changed();
+    const stableReason = reason.replace(/\d+ s$/, '');
+    if (this.#unreachableTokens.get(name) === stableReason) return;
+    this.#unreachableTokens.set(name, stableReason);
+    this.#log('warn', `token ${name} does not respond: ${reason}`);
+    this.#publish();
   }
 
   /** Records that an HSM token responded but cannot decrypt its share. */
-  refused(name: string, why: string): void {
+  refused(name: string, reason: string): void {
     this.answered(name);
-    if (this.#refused.get(name) === why) return;
-    this.#refused.set(name, why);
-    this.#log('warn', `token ${name} cannot decrypt: ${why}`);
+    if (this.#decryptionErrors.get(name) === reason) return;
+    this.#decryptionErrors.set(name, reason);
+    this.#log('warn', `token ${name} cannot decrypt: ${reason}`);
   }
 
   /**
@@ -59,42 +59,42 @@ export class SealHealthMonitor {
    */
   used(name: string, key: HsmKeyReference): boolean {
     if (!this.holders.uses(name, key)) return false;
-    this.#look();
+    this.#updateMissing();
     return true;
   }
 
   /**
    * Records an encryption.
    * @param kind the stored key that was encrypted; undefined for data that is not stored.
-   * @param took the HSM tokens that took part, with their keys.
+   * @param participants the HSM tokens that took part, with their keys.
    * @param reasons why the other tokens did not.
    */
-  encrypted(kind: StoredKind | undefined, took: HsmKeysByTokenName, reasons: string): void {
-    if (kind !== undefined) this.holders.encrypted(kind, took);
-    if (took.size < this.#names.length) {
-      this.#log('warn', `degraded: encrypted with ${took.size} of ${this.#names.length} tokens (${reasons})`);
-      this.#look(false);
+  encrypted(kind: StoredKind | undefined, participants: HsmKeysByTokenName, reasons: string): void {
+    if (kind !== undefined) this.holders.encrypted(kind, participants);
+    if (participants.size < this.#names.length) {
+      this.#log('warn', `degraded: encrypted with ${participants.size} of ${this.#names.length} tokens (${reasons})`);
+      this.#updateMissing(false);
       return;
     }
-    this.#look();
+    this.#updateMissing();
     if (kind === undefined && this.#missing.length > 0) {
       this.#log(
         'warn',
-        `degraded: all tokens respond, but what the server stored was encrypted without ${this.#missingNow()}. It is encrypted again at the next unseal: restart the server, one peer at a time`,
+        `degraded: all tokens respond, but what the server stored was encrypted without ${this.#describeMissing()}. It is encrypted again at the next unseal: restart the server, one peer at a time`,
       );
     }
   }
 
   /**
    * Records the decryption of a stored key.
-   * @param took the configured HSM tokens that took part in its encryption.
+   * @param participants the configured HSM tokens that took part in its encryption.
    * @returns a function to call once every token has been asked for its share, with whether each one decrypted it.
    */
-  decrypted(kind: StoredKind, took: HsmKeysByTokenName): (opened: ReadonlyMap<string, boolean>) => void {
-    const known = this.holders.decrypted(kind, took);
+  decrypted(kind: StoredKind, participants: HsmKeysByTokenName): (opened: ReadonlyMap<string, boolean>) => void {
+    const results = this.holders.decrypted(kind, participants);
     return (opened) => {
-      for (const [name, whether] of opened) known.set(name, whether);
-      this.#look();
+      for (const [name, didDecrypt] of opened) results.set(name, didDecrypt);
+      this.#updateMissing();
     };
   }
 
@@ -102,7 +102,7 @@ export class SealHealthMonitor {
    * Recomputes the missing HSM tokens.
    * @param warns whether to warn about newly missing ones.
    */
-  #look(warns = true): void {
+  #updateMissing(warns = true): void {
     const before = this.#missing;
     this.#missing = this.#names.filter((name) => this.holders.lacks(name));
     if (this.#missing.join() === before.join()) return;
@@ -111,20 +111,20 @@ export class SealHealthMonitor {
     } else if (warns && this.#missing.some((name) => !before.includes(name))) {
       this.#log(
         'warn',
-        `degraded: what the server stored was encrypted without ${this.#missingNow()}; it is encrypted again at the next unseal`,
+        `degraded: what the server stored was encrypted without ${this.#describeMissing()}; it is encrypted again at the next unseal`,
       );
     }
-    this.#changed();
+    this.#publish();
   }
 
-  #missingNow(): string {
+  #describeMissing(): string {
     return this.#missing
       .map((name) => (this.holders.isNamed(name) ? `${name} (which is now another token, or has another key)` : name))
       .join(', ');
   }
 
-  #changed(): void {
-    this.#tell({ missing: this.#missing, away: [...this.#away.keys()] });
+  #publish(): void {
+    this.#onChange({ missing: this.#missing, away: [...this.#unreachableTokens.keys()] });
   }
 }
 
@@ -144,25 +144,25 @@ interface StoredKeyRecord {
  */
 class ShareHolderTracker {
   /** The key that each HSM token used in its last response. */
-  readonly #present = new Map<string, HsmKeyReference>();
-  readonly #kept = new Map<StoredKind, StoredKeyRecord>();
+  readonly #currentKeys = new Map<string, HsmKeyReference>();
+  readonly #storedKeys = new Map<StoredKind, StoredKeyRecord>();
 
   /**
    * Records the key that an HSM token has just used.
    * @returns whether the key has changed.
    */
   uses(name: string, key: HsmKeyReference): boolean {
-    const before = this.#present.get(name);
+    const before = this.#currentKeys.get(name);
     if (before !== undefined && isSameKey(before, key)) return false;
-    this.#present.set(name, key);
+    this.#currentKeys.set(name, key);
     // Decryption results of the previous key do not apply to the new one.
-    if (before !== undefined) for (const { opened } of this.#kept.values()) opened.delete(name);
+    if (before !== undefined) for (const { opened } of this.#storedKeys.values()) opened.delete(name);
     return true;
   }
 
   /** Records the HSM keys with which a stored key has just been encrypted. */
   encrypted(kind: StoredKind, keys: HsmKeysByTokenName): void {
-    this.#kept.set(kind, { keys, opened: new Map() });
+    this.#storedKeys.set(kind, { keys, opened: new Map() });
   }
 
   /**
@@ -170,10 +170,10 @@ class ShareHolderTracker {
    * @returns the map in which to record whether each HSM token decrypted its share.
    */
   decrypted(kind: StoredKind, keys: HsmKeysByTokenName): Map<string, boolean> {
-    const before = this.#kept.get(kind);
+    const before = this.#storedKeys.get(kind);
     // If the HSM keys are the same, keep the earlier results until the tokens respond again.
     const opened = new Map(before !== undefined && areSameKeys(before.keys, keys) ? before.opened : []);
-    this.#kept.set(kind, { keys, opened });
+    this.#storedKeys.set(kind, { keys, opened });
     return opened;
   }
 
@@ -182,12 +182,14 @@ class ShareHolderTracker {
    * prevents a re-encryption without a token that is merely unavailable.
    */
   keyOf(name: string): HsmKeyReference | undefined {
-    return this.#present.get(name) ?? [...this.#kept.values()].map(({ keys }) => keys.get(name)).find(Boolean);
+    return (
+      this.#currentKeys.get(name) ?? [...this.#storedKeys.values()].map(({ keys }) => keys.get(name)).find(Boolean)
+    );
   }
 
   /** Reports whether an HSM token has failed to decrypt its share of a stored key. */
   isRefuted(name: string): boolean {
-    return [...this.#kept.values()].some(({ opened }) => opened.get(name) === false);
+    return [...this.#storedKeys.values()].some(({ opened }) => opened.get(name) === false);
   }
 
   /**
@@ -195,16 +197,16 @@ class ShareHolderTracker {
    * replaced.
    */
   lacks(name: string): boolean {
-    const present = this.#present.get(name);
-    return [...this.#kept.values()].some(({ keys, opened }) => {
+    const currentKey = this.#currentKeys.get(name);
+    return [...this.#storedKeys.values()].some(({ keys, opened }) => {
       const key = keys.get(name);
-      return key === undefined || !(opened.get(name) ?? (present === undefined || isSameKey(present, key)));
+      return key === undefined || !(opened.get(name) ?? (currentKey === undefined || isSameKey(currentKey, key)));
     });
   }
 
   /** Reports whether a stored key has a share under the HSM token's name. */
   isNamed(name: string): boolean {
-    return [...this.#kept.values()].some(({ keys }) => keys.has(name));
+    return [...this.#storedKeys.values()].some(({ keys }) => keys.has(name));
   }
 }
 

@@ -36,29 +36,29 @@ export class HsmSeal {
   readonly settings: SealSettings;
   readonly #tokens: readonly HsmTokenClient[];
   readonly #group: HsmTokenGroup;
-  readonly #watch: SealHealthMonitor;
+  readonly #health: SealHealthMonitor;
   readonly #log: PluginLogger;
   /** Settles once every HSM token has been asked for its share of each decrypted stored key. */
-  #asked: Promise<unknown> = Promise.resolve();
+  #pendingShareChecks: Promise<unknown> = Promise.resolve();
   /** The cached key ID for blobs encrypted by all HSM tokens. Reset when a token's key changes. */
-  #wholeId: string | undefined;
+  #allTokensKeyId: string | undefined;
 
-  /** @param tell called with the seal's health, for the process title. */
+  /** @param onHealthChange called with the seal's health, for the process title. */
   constructor(
     settings: SealSettings,
     tokens: readonly HsmTokenClient[],
     log: PluginLogger,
-    tell: (state: SealHealth) => void,
+    onHealthChange: (state: SealHealth) => void,
   ) {
     this.settings = settings;
     this.#tokens = tokens;
     this.#log = log;
-    this.#watch = new SealHealthMonitor(
+    this.#health = new SealHealthMonitor(
       tokens.map(({ name }) => name),
       log,
-      tell,
+      onHealthChange,
     );
-    this.#group = new HsmTokenGroup(tokens, this.#watch);
+    this.#group = new HsmTokenGroup(tokens, this.#health);
   }
 
   /** `2 of hsm-a/seal, hsm-b/seal` */
@@ -71,9 +71,9 @@ export class HsmSeal {
    * any other ID. It calls this after an encryption and usually a decryption, which have identified the tokens.
    */
   async keyId(): Promise<string> {
-    await this.#asked;
-    const { holders } = this.#watch;
-    return this.#keyIdOf(this.#tokens, ({ name }) => (holders.isRefuted(name) ? undefined : holders.keyOf(name)));
+    await this.#pendingShareChecks;
+    const { holders } = this.#health;
+    return this.#computeKeyId(this.#tokens, ({ name }) => (holders.isRefuted(name) ? undefined : holders.keyOf(name)));
   }
 
   /**
@@ -82,8 +82,8 @@ export class HsmSeal {
    * @throws QuorateError `hsm-library-invalid` if fewer libraries load than decryption needs.
    */
   async load(): Promise<void> {
-    const answers = await this.#group.askAll((token) => token.load());
-    const invalid = answers.filter((answer) => 'code' in answer && answer.code !== 'hsm-failed');
+    const results = await this.#group.askAll((token) => token.load());
+    const invalid = results.filter((result) => 'code' in result && result.code !== 'hsm-failed');
     if (this.#tokens.length - invalid.length < this.settings.threshold) {
       throw new QuorateError('hsm-library-invalid', describeHsmTokenFailures(invalid));
     }
@@ -97,8 +97,8 @@ export class HsmSeal {
     try {
       await this.prove(this.settings.encryptMin);
     } catch (error) {
-      const why = isQuorateError(error) ? error.message : 'an unexpected error';
-      this.#log('error', `${why}. Do not initialise a new server before this is fixed: see quorate hsm doctor`);
+      const reason = isQuorateError(error) ? error.message : 'an unexpected error';
+      this.#log('error', `${reason}. Do not initialise a new server before this is fixed: see quorate hsm doctor`);
     }
   }
 
@@ -108,8 +108,8 @@ export class HsmSeal {
    * @throws QuorateError `not-ready`; `document-invalid` if the same token is configured twice.
    */
   async prove(needed: number): Promise<void> {
-    const answers = await this.#group.askAll((token) => token.ask('prove', {}));
-    this.#recognise(this.#group.enough(answers, needed, 'encryption'));
+    const results = await this.#group.askAll((token) => token.ask('prove', {}));
+    this.#recordKeys(this.#group.enough(results, needed, 'encryption'));
   }
 
   /**
@@ -123,7 +123,7 @@ export class HsmSeal {
     const [key, nonce] = [random.subarray(0, DATA_KEY_BYTES), random.slice(DATA_KEY_BYTES)];
     const parts = await splitDataKey(key, this.#tokens.length, threshold);
     try {
-      const answers = await this.#group.ask<HsmEncryptedDataKeyShare & HsmKeyInSlot>(
+      const results = await this.#group.ask<HsmEncryptedDataKeyShare & HsmKeyInSlot>(
         (token, index) =>
           token.ask('wrap', {
             part: parts[index] ?? new Uint8Array(),
@@ -131,22 +131,23 @@ export class HsmSeal {
           }),
         encryptMin,
       );
-      const made = this.#group.enough(answers, encryptMin, 'encryption');
-      this.#recognise(made);
+      const successes = this.#group.enough(results, encryptMin, 'encryption');
+      this.#recordKeys(successes);
       const wrapped = encodeEncryptedDataKeyShares(
         threshold,
-        made.map(({ value }) => value),
+        successes.map(({ value }) => value),
       );
-      const took: HsmKeysByTokenName = new Map(made.map(({ token, value }) => [token.name, value]));
-      this.#watch.encrypted(detectStoredKeyType(plaintext), took, describeHsmTokenFailures(answers));
-      const idOf = (tokens: readonly HsmTokenClient[]): string => this.#keyIdOf(tokens, ({ name }) => took.get(name));
+      const participants: HsmKeysByTokenName = new Map(successes.map(({ token, value }) => [token.name, value]));
+      this.#health.encrypted(detectStoredKeyType(plaintext), participants, describeHsmTokenFailures(results));
+      const computeId = (tokens: readonly HsmTokenClient[]): string =>
+        this.#computeKeyId(tokens, ({ name }) => participants.get(name));
       return {
         ciphertext: encryptData(key, plaintext, { nonce, wrapped, aad }),
         iv: nonce,
         keyId:
-          made.length === this.#tokens.length
-            ? (this.#wholeId ??= idOf(this.#tokens))
-            : idOf(made.map(({ token }) => token)),
+          successes.length === this.#tokens.length
+            ? (this.#allTokensKeyId ??= computeId(this.#tokens))
+            : computeId(successes.map(({ token }) => token)),
         wrappedKey: wrapped,
       };
     } finally {
@@ -164,15 +165,15 @@ export class HsmSeal {
     const { plaintext, answers } = await this.#collect(envelope, aad);
     const kind = detectStoredKeyType(plaintext);
     if (kind === undefined) return plaintext;
-    const took = this.#tokens.flatMap((token) => {
+    const participants = this.#tokens.flatMap((token) => {
       const share = findDataKeySharesForHsmToken(token, envelope)[0];
       return share === undefined ? [] : [[token.name, share] as const];
     });
-    const told = this.#watch.decrypted(kind, new Map(took));
-    const asked = answers.then((all) => {
-      told(new Map(all.flatMap((one) => (isConclusive(one) ? [[one.token.name, 'value' in one]] : []))));
+    const recordResults = this.#health.decrypted(kind, new Map(participants));
+    const shareChecks = answers.then((results) => {
+      recordResults(new Map(results.flatMap((one) => (isConclusive(one) ? [[one.token.name, 'value' in one]] : []))));
     });
-    this.#asked = Promise.all([this.#asked, asked]);
+    this.#pendingShareChecks = Promise.all([this.#pendingShareChecks, shareChecks]);
     return plaintext;
   }
 
@@ -196,10 +197,10 @@ export class HsmSeal {
         done = true;
         for (const part of parts.splice(0)) part.fill(0);
       };
-      let trying = Promise.resolve();
+      let attempts = Promise.resolve();
       const answers = this.#group.ask(async (token) => {
         const part = await unwrapDataKeyShare(token, envelope, this.#tokens);
-        trying = trying.then(async () => {
+        attempts = attempts.then(async () => {
           if (done) {
             part.fill(0);
             return;
@@ -210,19 +211,19 @@ export class HsmSeal {
           settle();
           resolve({ plaintext, answers });
         });
-        return trying;
+        return attempts;
       }, threshold);
       answers
-        .then((all) => {
+        .then((results) => {
           if (done) return;
-          const got = parts.length;
+          const partCount = parts.length;
           settle();
-          this.#group.enough(all, threshold, 'decryption');
+          this.#group.enough(results, threshold, 'decryption');
           throw new QuorateError(
             'hsm-decryption-failed',
-            got === 1
+            partCount === 1
               ? "the HSM token decrypted its share, but the result is not the data key: the server's stored data was modified"
-              : `${got} HSM tokens decrypted their shares, but these do not form the data key: the server's stored data was modified`,
+              : `${partCount} HSM tokens decrypted their shares, but these do not form the data key: the server's stored data was modified`,
           );
         })
         .catch((error: unknown) => {
@@ -235,22 +236,25 @@ export class HsmSeal {
    * Records the keys that the HSM tokens used.
    * @throws QuorateError `document-invalid` if a token is configured twice.
    */
-  #recognise(answers: readonly HsmTokenCallSuccess<HsmKeyInSlot>[]): void {
+  #recordKeys(answers: readonly HsmTokenCallSuccess<HsmKeyInSlot>[]): void {
     for (const [index, { token, value }] of answers.entries()) {
-      const twin = answers.slice(0, index).find((other) => isSameToken(other, { token, value }));
-      if (twin !== undefined) {
+      const duplicate = answers.slice(0, index).find((other) => isSameToken(other, { token, value }));
+      if (duplicate !== undefined) {
         throw new QuorateError(
           'document-invalid',
-          `${twin.token.name} and ${token.name} are the same token (serial number ${value.serial}), which would hold two shares: configure another token for one of them, or remove it from the seal`,
+          `${duplicate.token.name} and ${token.name} are the same token (serial number ${value.serial}), which would hold two shares: configure another token for one of them, or remove it from the seal`,
         );
       }
     }
     for (const { token, value } of answers) {
-      if (this.#watch.used(token.name, value)) this.#wholeId = undefined;
+      if (this.#health.used(token.name, value)) this.#allTokensKeyId = undefined;
     }
   }
 
-  #keyIdOf(tokens: readonly HsmTokenClient[], keyOf: (token: HsmTokenClient) => HsmKeyReference | undefined): string {
+  #computeKeyId(
+    tokens: readonly HsmTokenClient[],
+    keyOf: (token: HsmTokenClient) => HsmKeyReference | undefined,
+  ): string {
     return computeSealKeyId(
       this.settings.threshold,
       tokens.map((token) => ({ settings: token.settings, key: keyOf(token) })),
@@ -259,8 +263,8 @@ export class HsmSeal {
 }
 
 /** Reports whether a result shows if the HSM token can decrypt its share. That is unknown for an unavailable token. */
-function isConclusive(answer: HsmTokenCallResult<unknown>): boolean {
-  return 'value' in answer || answer.code === 'hsm-decryption-failed';
+function isConclusive(result: HsmTokenCallResult<unknown>): boolean {
+  return 'value' in result || result.code === 'hsm-decryption-failed';
 }
 
 /** Compares the slot too, because some libraries report the same serial number, or none, for all their tokens. */

@@ -48,14 +48,14 @@ function serveToken(): void {
   const port = parentPort;
   if (port === null) throw new QuorateError('bug', 'the HSM token worker was started in the main thread');
   const { settings, pins } = workerData as HsmWorkerStartupData;
-  const memory = new PinLockoutGuard(pins, (known) => {
-    port.postMessage({ pins: known } satisfies PinAttemptHistoryMessage);
+  const lockoutGuard = new PinLockoutGuard(pins, (history) => {
+    port.postMessage({ pins: history } satisfies PinAttemptHistoryMessage);
   });
-  const token = new HsmTokenSession(settings, process.env, memory);
-  const worked = collectGarbageWhenIdle();
+  const token = new HsmTokenSession(settings, process.env, lockoutGuard);
+  const onActivity = collectGarbageWhenIdle();
   port.on('message', (request: HsmWorkerRequest) => {
     port.postMessage(handleRequest(token, request));
-    worked();
+    onActivity();
   });
 }
 

@@ -31,8 +31,10 @@ export function signP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Hand
   callPkcs11('C_SignInit', () => {
     module.C_SignInit(session, { mechanism: p.CKM_ECDSA }, key);
   });
-  const made = callPkcs11('C_Sign', () => module.C_Sign(session, Buffer.from(digest), Buffer.alloc(SIGNATURE_BYTES)));
-  if (made.length === SIGNATURE_BYTES) return new Uint8Array(made);
+  const signature = callPkcs11('C_Sign', () =>
+    module.C_Sign(session, Buffer.from(digest), Buffer.alloc(SIGNATURE_BYTES)),
+  );
+  if (signature.length === SIGNATURE_BYTES) return new Uint8Array(signature);
   throw new QuorateError('hsm-failed', 'the HSM token did not return a P-256 signature of 64 bytes');
 }
 

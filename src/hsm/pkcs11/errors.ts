@@ -158,16 +158,17 @@ const GENERIC_ERRORS = new Set(toCkrNames('GENERAL_ERROR FUNCTION_FAILED DATA_IN
  */
 export function toPkcs11Error(call: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
-  const answer = readPkcs11ReturnValue(error);
-  if (answer === undefined) {
+  const returnValue = readPkcs11ReturnValue(error);
+  if (returnValue === undefined) {
     const kind = error instanceof Error ? error.name : typeof error;
     return new QuorateError('bug', `${call} was called wrongly (${kind})`);
   }
-  const { name } = answer;
+  const { name } = returnValue;
   // SoftHSM 2.6.1 returns this for an unsupported OAEP hash.
-  const meant = name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
-  const known = ERROR_MAPPINGS.find(([names]) => names.includes(meant))?.[1];
-  if (call === 'C_Login' && !NON_PIN_LOGIN_ERRORS.has(name) && !explainsLoginFailure(known?.code)) {
+  const effectiveName =
+    name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
+  const mapping = ERROR_MAPPINGS.find(([names]) => names.includes(effectiveName))?.[1];
+  if (call === 'C_Login' && !NON_PIN_LOGIN_ERRORS.has(name) && !explainsLoginFailure(mapping?.code)) {
     return new QuorateError(
       'pin-unclear',
       `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`,
@@ -176,8 +177,12 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
       },
     );
   }
-  if (known !== undefined) {
-    return new QuorateError(known.code, `${known.words} (${name} from ${call})`, omitUndefined({ hint: known.hint }));
+  if (mapping !== undefined) {
+    return new QuorateError(
+      mapping.code,
+      `${mapping.words} (${name} from ${call})`,
+      omitUndefined({ hint: mapping.hint }),
+    );
   }
   if (call === 'C_Decrypt' && GENERIC_ERRORS.has(name)) {
     return new QuorateError(

@@ -17,8 +17,8 @@ export interface GcmCiphertext {
  * bytes.
  */
 interface CipherOperations {
-  encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array;
-  decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, room: number): Uint8Array;
+  encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, outputBytes: number): Uint8Array;
+  decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, outputBytes: number): Uint8Array;
 }
 
 /**
@@ -36,59 +36,60 @@ const MAX_APPENDED_IV_BYTES = 16;
  */
 export class Pkcs11GcmCipher {
   readonly #pkcs11js: Pkcs11js;
-  readonly #ciphering: CipherOperations;
-  #order: readonly IvStrategy[] = IV_STRATEGIES;
+  readonly #operations: CipherOperations;
+  #strategies: readonly IvStrategy[] = IV_STRATEGIES;
 
-  constructor(pkcs11js: Pkcs11js, ciphering: CipherOperations) {
+  constructor(pkcs11js: Pkcs11js, operations: CipherOperations) {
     this.#pkcs11js = pkcs11js;
-    this.#ciphering = ciphering;
+    this.#operations = operations;
   }
 
   /** See `Pkcs11Session.encryptGcm`. */
   encrypt(key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
-    let first: unknown;
-    for (const given of this.#order) {
+    let firstError: unknown;
+    for (const strategy of this.#strategies) {
       try {
-        const text = this.#encrypt(given, key, plaintext, aad);
-        if (given !== this.#order[0]) this.#order = [given, ...IV_STRATEGIES.filter((other) => other !== given)];
+        const text = this.#encrypt(strategy, key, plaintext, aad);
+        if (strategy !== this.#strategies[0])
+          this.#strategies = [strategy, ...IV_STRATEGIES.filter((other) => other !== strategy)];
         return text;
       } catch (error) {
-        first ??= error;
+        firstError ??= error;
         // Other errors are unrelated to the IV.
         if (!isQuorateError(error, 'hsm-mechanism-missing') && !isQuorateError(error, 'hsm-failed')) break;
       }
     }
-    throw first;
+    throw firstError;
   }
 
   /** See `Pkcs11Session.decryptGcm`. */
   decrypt(key: Handle, { iv, ciphertext }: GcmCiphertext, aad: Uint8Array): Uint8Array {
     const mechanism = buildAesGcmMechanism(this.#pkcs11js, Buffer.from(iv), aad);
-    return this.#ciphering.decrypt(mechanism, key, ciphertext, ciphertext.length);
+    return this.#operations.decrypt(mechanism, key, ciphertext, ciphertext.length);
   }
 
-  #encrypt(given: IvStrategy, key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
-    const iv = Buffer.alloc(given === 'none' ? 0 : GCM_IV_BYTES);
-    if (given === 'random') randomFillSync(iv);
+  #encrypt(strategy: IvStrategy, key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
+    const iv = Buffer.alloc(strategy === 'none' ? 0 : GCM_IV_BYTES);
+    if (strategy === 'random') randomFillSync(iv);
     const length = plaintext.length + GCM_TAG_BYTES;
     const mechanism = buildAesGcmMechanism(this.#pkcs11js, iv, aad);
-    const made = this.#ciphering.encrypt(mechanism, key, plaintext, length + MAX_APPENDED_IV_BYTES);
-    const appended = made.length - length;
+    const output = this.#operations.encrypt(mechanism, key, plaintext, length + MAX_APPENDED_IV_BYTES);
+    const appended = output.length - length;
     if (appended !== 0 && (appended < GCM_IV_BYTES || appended > MAX_APPENDED_IV_BYTES)) {
       throw new QuorateError(
         'hsm-failed',
-        `the HSM token returned ${made.length} bytes of AES-GCM ciphertext for ${plaintext.length} bytes of plaintext; expected ${length}`,
+        `the HSM token returned ${output.length} bytes of AES-GCM ciphertext for ${plaintext.length} bytes of plaintext; expected ${length}`,
       );
     }
     // Read the IV only now: the HSM token may have overwritten it with its own.
-    const used = appended === 0 ? new Uint8Array(iv) : made.slice(length);
+    const usedIv = appended === 0 ? new Uint8Array(iv) : output.slice(length);
     // A zero IV would be reused by the next encryption, which breaks AES-GCM.
-    if (used.every((byte) => byte === 0)) {
+    if (usedIv.every((byte) => byte === 0)) {
       throw new QuorateError(
         'hsm-mechanism-missing',
         'the HSM token neither accepts an IV for AES-GCM nor returns one that it generated',
       );
     }
-    return { iv: used, ciphertext: made.slice(0, length) };
+    return { iv: usedIv, ciphertext: output.slice(0, length) };
   }
 }

@@ -35,10 +35,10 @@ function generateWithStrictTemplate<T>(
   module: PKCS11,
   session: Handle,
   id: Template,
-  make: (strict: boolean) => T,
+  generate: (strict: boolean) => T,
 ): T {
   try {
-    return make(true);
+    return generate(true);
   } catch (error) {
     // If the key was created despite the error, a retry would create a duplicate.
     if (
@@ -47,7 +47,7 @@ function generateWithStrictTemplate<T>(
     ) {
       throw toPkcs11Error(call, error);
     }
-    return callPkcs11(call, () => make(false));
+    return callPkcs11(call, () => generate(false));
   }
 }
 

@@ -49,9 +49,9 @@ function dropPrivileges({ uid, gids }: UnixUserAndGroupIds): void {
 }
 
 function callMethod(target: object, method: string, args: readonly unknown[]): unknown {
-  const found: unknown = Reflect.get(target, method);
-  if (typeof found !== 'function') throw new QuorateError('bug', `unknown PKCS#11 method ${method}`);
-  return Reflect.apply(found, target, args) as unknown;
+  const member: unknown = Reflect.get(target, method);
+  if (typeof member !== 'function') throw new QuorateError('bug', `unknown PKCS#11 method ${method}`);
+  return Reflect.apply(member, target, args) as unknown;
 }
 
 function reply(message: Pkcs11ChildProcessReply): void {

@@ -46,7 +46,7 @@ const isPlainObject = (value: object): boolean => Object.getPrototypeOf(value) =
  */
 export function serialiseSecrets(value: unknown, bytes: Uint8Array[]): unknown {
   if (value instanceof Secret) {
-    const copy = value.expose((own) => new Uint8Array(own));
+    const copy = value.expose((exposed) => new Uint8Array(exposed));
     bytes.push(copy);
     return { secret: copy };
   }
@@ -59,10 +59,10 @@ export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
   if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value;
   const { secret } = value as { secret?: unknown };
   if (secret instanceof Uint8Array) {
-    const made = new Secret(secret);
+    const restored = new Secret(secret);
     secret.fill(0);
-    secrets.push(made);
-    return made;
+    secrets.push(restored);
+    return restored;
   }
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, deserialiseSecrets(one, secrets)]));
 }

@@ -123,8 +123,8 @@ export async function openPkcs11LibraryInChildProcess(
   return {
     ...methods,
     path,
-    async withSession(token, open, use) {
-      const id = (await host.ask('library', 'openSession', [token, open])) as number;
+    async withSession(token, sessionOptions, use) {
+      const id = (await host.ask('library', 'openSession', [token, sessionOptions])) as number;
       const session = Object.fromEntries(
         SESSION_METHODS.map((method) => [method, (...args: unknown[]) => host.ask(id, method, args)]),
       ) as OutOfProcessPkcs11Session;
@@ -151,20 +151,20 @@ interface PendingCall {
 
 class LibraryHostProcess {
   readonly #path: string;
-  readonly #timeout: number;
+  readonly #timeoutMs: number;
   readonly #signal: AbortSignal;
-  readonly #openTimeout: number | undefined;
+  readonly #openTimeoutMs: number | undefined;
   readonly #child: ChildProcess;
-  readonly #words: LibraryOutput;
-  readonly #waiting = new Map<number, PendingCall>();
+  readonly #output: LibraryOutput;
+  readonly #pending = new Map<number, PendingCall>();
   lastDuration = 0;
-  #last = 0;
-  #ended: QuorateError | undefined;
+  #lastRequestId = 0;
+  #closedError: QuorateError | undefined;
 
   constructor(path: string, { env, signal, timeout = DEFAULT_TIMEOUT_MS, openTimeout }: RemoteOptions) {
     this.#path = path;
-    this.#timeout = timeout;
-    this.#openTimeout = openTimeout;
+    this.#timeoutMs = timeout;
+    this.#openTimeoutMs = openTimeout;
     this.#signal = signal;
     const file = import.meta.filename.endsWith('.ts') ? 'host.ts' : 'pkcs11-host.cjs';
     this.#child = fork(join(import.meta.dirname, file), [path], {
@@ -174,21 +174,21 @@ class LibraryHostProcess {
       // Capture the library's output: it must stay out of quorate's own, and may explain a failed start.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
-    this.#words = new LibraryOutput(this.#child, env);
+    this.#output = new LibraryOutput(this.#child, env);
     this.#child.on('message', (reply: Pkcs11ChildProcessReply) => {
       this.#settle(reply);
     });
     this.#child.on('error', () => {
       this.#fail(new QuorateError('program-failed', 'the process for the PKCS#11 library cannot be started'));
     });
-    this.#child.on('exit', (_status, by) => {
-      const method = [...this.#waiting.values()][0]?.method ?? 'nothing';
-      const how = by === null ? 'ended' : `crashed (${by})`;
-      void this.#words.whole().then(() => {
-        const error = new QuorateError('hsm-failed', `${path}: the library ${how} in ${method}`, {
+    this.#child.on('exit', (_status, exitSignal) => {
+      const method = [...this.#pending.values()][0]?.method ?? 'nothing';
+      const outcome = exitSignal === null ? 'ended' : `crashed (${exitSignal})`;
+      void this.#output.whole().then(() => {
+        const error = new QuorateError('hsm-failed', `${path}: the library ${outcome} in ${method}`, {
           hint: "Check the vendor's log for the cause. Try again, or use another version of the library.",
         });
-        this.#fail(this.#words.added(error));
+        this.#fail(this.#output.added(error));
       });
     });
     signal.addEventListener('abort', this.#abort, { once: true });
@@ -200,23 +200,23 @@ class LibraryHostProcess {
 
   ask(on: Pkcs11ChildProcessRequest['on'], method: string, args: readonly unknown[]): Promise<unknown> {
     if (this.#signal.aborted) this.#abort();
-    if (this.#ended !== undefined) return Promise.reject(this.#ended);
-    const id = (this.#last += 1);
+    if (this.#closedError !== undefined) return Promise.reject(this.#closedError);
+    const id = (this.#lastRequestId += 1);
     return new Promise((resolve, reject) => {
-      const opening = method === 'openLibrary' ? this.#openTimeout : undefined;
-      const limit = opening ?? (SLOW_METHODS.has(method) ? this.#timeout * SLOW_FACTOR : this.#timeout);
+      const openTimeoutMs = method === 'openLibrary' ? this.#openTimeoutMs : undefined;
+      const timeoutMs = openTimeoutMs ?? (SLOW_METHODS.has(method) ? this.#timeoutMs * SLOW_FACTOR : this.#timeoutMs);
       const timer = setTimeout(() => {
         this.#fail(
           new QuorateError(
             'hsm-timeout',
-            `${this.#path}: no response from the library within ${limit / 1000} s (${method})`,
+            `${this.#path}: no response from the library within ${timeoutMs / 1000} s (${method})`,
             {
               hint: 'Check that the HSM is powered on and reachable. quorate has terminated the process that was waiting for it.',
             },
           ),
         );
-      }, limit);
-      this.#waiting.set(id, { method, timer, resolve, reject });
+      }, timeoutMs);
+      this.#pending.set(id, { method, timer, resolve, reject });
       const bytes: Uint8Array[] = [];
       const request: Pkcs11ChildProcessRequest = {
         id,
@@ -224,7 +224,7 @@ class LibraryHostProcess {
         method,
         args: args.map((arg) => serialiseSecrets(arg, bytes)),
       };
-      if (bytes.length > 0) this.#words.close();
+      if (bytes.length > 0) this.#output.close();
       // send() serialises the message before it returns, so the bytes can be wiped.
       this.#child.send(request, () => undefined);
       for (const one of bytes) one.fill(0);
@@ -232,50 +232,50 @@ class LibraryHostProcess {
   }
 
   #settle(reply: Pkcs11ChildProcessReply): void {
-    const waiting = this.#waiting.get(reply.id);
-    if (waiting === undefined) return;
-    this.#waiting.delete(reply.id);
+    const pending = this.#pending.get(reply.id);
+    if (pending === undefined) return;
+    this.#pending.delete(reply.id);
     this.lastDuration = reply.ms;
-    clearTimeout(waiting.timer);
+    clearTimeout(pending.timer);
     if ('value' in reply) {
-      waiting.resolve(reply.value);
+      pending.resolve(reply.value);
       return;
     }
     const { code, message, hint } = reply.error;
-    waiting.reject(new QuorateError(code, message, omitUndefined({ hint })));
+    pending.reject(new QuorateError(code, message, omitUndefined({ hint })));
   }
 
   #fail(error: QuorateError): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = error;
-    this.#rejectWaiting(error);
+    if (this.#closedError !== undefined) return;
+    this.#closedError = error;
+    this.#rejectPending(error);
     this.#signal.removeEventListener('abort', this.#abort);
     // The child may be stuck in the library, where it handles no other signal.
     this.#child.kill('SIGKILL');
   }
 
   /** Rejects pending calls and clears their timers, which would keep this process alive. */
-  #rejectWaiting(error: QuorateError): void {
-    for (const { timer, reject } of this.#waiting.values()) {
+  #rejectPending(error: QuorateError): void {
+    for (const { timer, reject } of this.#pending.values()) {
       clearTimeout(timer);
       reject(error);
     }
-    this.#waiting.clear();
+    this.#pending.clear();
   }
 
   /** Waits for the library's remaining output, and adds it to the error. */
   async withWords(error: QuorateError): Promise<QuorateError> {
-    await this.#words.whole();
-    return this.#words.added(error);
+    await this.#output.whole();
+    return this.#output.added(error);
   }
 
   end(): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = new QuorateError('bug', 'the PKCS#11 library was used after it had been closed');
+    if (this.#closedError !== undefined) return;
+    this.#closedError = new QuorateError('bug', 'the PKCS#11 library was used after it had been closed');
     this.#signal.removeEventListener('abort', this.#abort);
-    if (this.#waiting.size > 0 || !this.#child.connected) this.#child.kill('SIGKILL');
+    if (this.#pending.size > 0 || !this.#child.connected) this.#child.kill('SIGKILL');
     else this.#child.disconnect();
-    this.#rejectWaiting(this.#ended);
+    this.#rejectPending(this.#closedError);
   }
 }
 
@@ -294,21 +294,21 @@ class LibraryOutput {
   readonly #child: ChildProcess;
   readonly #env: Readonly<Record<string, string | undefined>>;
   #text = '';
-  #open = true;
+  #isCollecting = true;
 
   constructor(child: ChildProcess, env: Readonly<Record<string, string | undefined>>) {
     this.#child = child;
     this.#env = env;
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
-        if (this.#open) this.#text = `${this.#text}${chunk.toString()}`.slice(-MAX_OUTPUT_BYTES);
+        if (this.#isCollecting) this.#text = `${this.#text}${chunk.toString()}`.slice(-MAX_OUTPUT_BYTES);
       });
     }
   }
 
   /** Stops collecting and discards the collected output. */
   close(): void {
-    this.#open = false;
+    this.#isCollecting = false;
     this.#text = '';
   }
 
@@ -317,13 +317,13 @@ class LibraryOutput {
     const streams = [this.#child.stdout, this.#child.stderr];
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, OUTPUT_DRAIN_TIMEOUT_MS);
-      const look = (): void => {
+      const resolveIfClosed = (): void => {
         if (!streams.every((stream) => stream === null || stream.closed)) return;
         clearTimeout(timer);
         resolve();
       };
-      for (const stream of streams) stream?.once('close', look);
-      look();
+      for (const stream of streams) stream?.once('close', resolveIfClosed);
+      resolveIfClosed();
     });
     for (const stream of streams) stream?.destroy();
   }

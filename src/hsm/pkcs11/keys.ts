@@ -76,11 +76,11 @@ export function findPkcs11Objects(module: PKCS11, session: Handle, template: Tem
     module.C_FindObjectsInit(session, template);
   });
   try {
-    const found: Handle[] = [];
+    const handles: Handle[] = [];
     for (;;) {
       const batch = callPkcs11('C_FindObjects', () => module.C_FindObjects(session, FIND_BATCH_SIZE));
-      if (batch.length === 0) return found;
-      found.push(...batch);
+      if (batch.length === 0) return handles;
+      handles.push(...batch);
     }
   } finally {
     callPkcs11('C_FindObjectsFinal', () => {
@@ -181,22 +181,25 @@ export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle,
     const value = readAttribute(module, session, handle, type);
     return typeof value === 'string' ? undefined : value;
   };
-  const ofClass = decodeNumber(read(pkcs11js.CKA_CLASS));
-  const found = KEY_CLASSES.find((one) => classNumbers(pkcs11js)[one] === ofClass) ?? 'secret';
-  const types = ATTRIBUTES_BY_CLASS[found].map((name) => constants[name] ?? 0);
-  const known = readAttributes(module, session, handle, types) ?? new Map(types.map((type) => [type, read(type)]));
+  const classNumber = decodeNumber(read(pkcs11js.CKA_CLASS));
+  const keyClass = KEY_CLASSES.find((one) => classNumbers(pkcs11js)[one] === classNumber) ?? 'secret';
+  const types = ATTRIBUTES_BY_CLASS[keyClass].map((name) => constants[name] ?? 0);
+  const attributes = readAttributes(module, session, handle, types) ?? new Map(types.map((type) => [type, read(type)]));
   const flags = Object.fromEntries(
-    Object.entries(KEY_FLAGS).map(([name, constant]) => [name, decodeBoolean(known.get(constants[constant] ?? 0))]),
+    Object.entries(KEY_FLAGS).map(([name, constant]) => [
+      name,
+      decodeBoolean(attributes.get(constants[constant] ?? 0)),
+    ]),
   ) as Record<Pkcs11KeyFlag, boolean | undefined>;
-  const type = decodeNumber(known.get(pkcs11js.CKA_KEY_TYPE));
+  const type = decodeNumber(attributes.get(pkcs11js.CKA_KEY_TYPE));
   const isRsa = type === pkcs11js.CKK_RSA;
-  const bytes = isRsa ? read(pkcs11js.CKA_MODULUS)?.length : decodeNumber(known.get(pkcs11js.CKA_VALUE_LEN));
+  const bytes = isRsa ? read(pkcs11js.CKA_MODULUS)?.length : decodeNumber(attributes.get(pkcs11js.CKA_VALUE_LEN));
   return {
     handle,
-    class: found,
+    class: keyClass,
     type: typeName(constants, type),
-    label: new TextDecoder().decode(known.get(pkcs11js.CKA_LABEL)),
-    id: known.get(pkcs11js.CKA_ID) ?? new Uint8Array(),
+    label: new TextDecoder().decode(attributes.get(pkcs11js.CKA_LABEL)),
+    id: attributes.get(pkcs11js.CKA_ID) ?? new Uint8Array(),
     bits: bytes === undefined || bytes === 0 ? undefined : bytes * 8,
     flags,
   };

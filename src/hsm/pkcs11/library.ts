@@ -43,16 +43,16 @@ export class Pkcs11Library {
   readonly path: string;
   readonly #pkcs11js: Pkcs11js;
   readonly #module: PKCS11;
-  #open = true;
+  #isOpen = true;
   /** Whether this object initialised the library. If not, it must not finalise it. */
-  #owner: boolean;
+  #isOwner: boolean;
 
   /** Use `openPkcs11Library`. */
-  constructor(path: string, pkcs11js: Pkcs11js, module: PKCS11, owner: boolean) {
+  constructor(path: string, pkcs11js: Pkcs11js, module: PKCS11, isOwner: boolean) {
     this.path = path;
     this.#pkcs11js = pkcs11js;
     this.#module = module;
-    this.#owner = owner;
+    this.#isOwner = isOwner;
   }
 
   /** @throws QuorateError as `toPkcs11Error`. */
@@ -73,7 +73,7 @@ export class Pkcs11Library {
    * @throws QuorateError as `toPkcs11Error` if the slots cannot be listed.
    */
   slots(): Pkcs11SlotList {
-    return this.#look(this.#present());
+    return this.#readSlots(this.#listSlotsWithToken());
   }
 
   /**
@@ -91,23 +91,23 @@ export class Pkcs11Library {
    * @throws QuorateError `hsm-token-missing`, `hsm-token-ambiguous`, or as `toPkcs11Error` for an unreadable slot that
    * may hold the token.
    */
-  findToken(choice: HsmTokenSelector): HsmToken {
-    const { slot } = choice;
-    const meant = this.#present().filter((handle) => slot === undefined || decodeUlong(handle) === slot);
-    const { tokens, broken } = this.#look(meant);
+  findToken(selector: HsmTokenSelector): HsmToken {
+    const { slot } = selector;
+    const slots = this.#listSlotsWithToken().filter((handle) => slot === undefined || decodeUlong(handle) === slot);
+    const { tokens, broken } = this.#readSlots(slots);
     try {
-      return selectHsmToken(tokens, choice);
+      return selectHsmToken(tokens, selector);
     } catch (error) {
       if (isQuorateError(error, 'hsm-token-missing')) assertNoBrokenSlot(broken);
       throw error;
     }
   }
 
-  #present(): Handle[] {
+  #listSlotsWithToken(): Handle[] {
     return callPkcs11('C_GetSlotList', () => this.#module.C_GetSlotList(true));
   }
 
-  #look(slots: readonly Handle[]): Pkcs11SlotList {
+  #readSlots(slots: readonly Handle[]): Pkcs11SlotList {
     const tokens: HsmToken[] = [];
     const broken: UnreadablePkcs11Slot[] = [];
     for (const slot of slots) {
@@ -170,14 +170,14 @@ export class Pkcs11Library {
       if (readPkcs11ReturnValue(error)?.name !== 'CKR_CRYPTOKI_NOT_INITIALIZED')
         throw toPkcs11Error('C_Finalize', error);
     }
-    this.#owner = initialise(this.#module, this.path);
+    this.#isOwner = initialise(this.#module, this.path);
   }
 
   /** Closes all sessions and finalises the library, if this object initialised it. Safe to call twice. */
   close(): void {
-    if (!this.#open) return;
-    this.#open = false;
-    if (!this.#owner) return;
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    if (!this.#isOwner) return;
     try {
       this.#module.C_Finalize();
     } catch {
@@ -228,10 +228,10 @@ function initialise(module: PKCS11, path: string): boolean {
 function createLoadError(path: string, error: unknown): QuorateError {
   const text = error instanceof Error ? error.message : '';
   const hint = 'Use the path of the PKCS#11 library (.so) that came with the HSM.';
-  const answer = readPkcs11ReturnValue(error);
-  const why =
-    answer !== undefined
-      ? `it does not return its list of functions (${answer.name} from C_GetFunctionList)`
+  const returnValue = readPkcs11ReturnValue(error);
+  const reason =
+    returnValue !== undefined
+      ? `it does not return its list of functions (${returnValue.name} from C_GetFunctionList)`
       : /C_GetFunctionList/.test(text)
         ? 'it is not a PKCS#11 library'
         : /No such file or directory/.test(text) && text.startsWith(path)
@@ -241,7 +241,7 @@ function createLoadError(path: string, error: unknown): QuorateError {
             : /invalid ELF header|file too short|wrong ELF class|Exec format/.test(text)
               ? 'it is not a library for this machine'
               : 'it cannot be loaded';
-  return new QuorateError('hsm-library-invalid', `${path}: ${why}`, { hint });
+  return new QuorateError('hsm-library-invalid', `${path}: ${reason}`, { hint });
 }
 
 const RW_SERIAL = 0x2 | 0x4;
@@ -262,8 +262,8 @@ function initialiseHsmToken(
   callPkcs11('C_InitToken', () =>
     module.C_InitToken(token.handle, pins.so.exposeText(), label + ' '.repeat(LABEL_BYTES - bytes)),
   );
-  const made = findInitialisedToken(library, before, token, label);
-  const session = callPkcs11('C_OpenSession', () => module.C_OpenSession(made.handle, RW_SERIAL));
+  const initialised = findInitialisedToken(library, before, token, label);
+  const session = callPkcs11('C_OpenSession', () => module.C_OpenSession(initialised.handle, RW_SERIAL));
   try {
     callPkcs11('C_Login', () => {
       module.C_Login(session, SO, pins.so.exposeText());
@@ -280,7 +280,7 @@ function initialiseHsmToken(
     });
   }
   // SoftHSM 2.6.1 moves the token to another slot at its next start. Return the slot that other processes will see.
-  const { serial } = library.refresh(made);
+  const { serial } = library.refresh(initialised);
   library.reinitialise();
   return library.findToken({ label, ...(serial === '' ? {} : { serial }) });
 }
@@ -308,13 +308,16 @@ function findInitialisedToken(
   token: HsmToken,
   label: string,
 ): HsmToken {
-  const look = (): HsmToken[] => library.slots().tokens.filter((one) => one.flags.initialised && one.label === label);
-  const same = look().find((one) => one.slot === token.slot);
-  if (same !== undefined) return same;
+  const findByLabel = (): HsmToken[] =>
+    library.slots().tokens.filter((one) => one.flags.initialised && one.label === label);
+  const inSameSlot = findByLabel().find((one) => one.slot === token.slot);
+  if (inSameSlot !== undefined) return inSameSlot;
   library.reinitialise();
-  const known = new Set(before.filter(({ flags }) => flags.initialised).map(({ serial }) => serial));
-  const [made, ...others] = look().filter((one) => one.slot === token.slot || !known.has(one.serial));
-  if (made === undefined) {
+  const knownSerials = new Set(before.filter(({ flags }) => flags.initialised).map(({ serial }) => serial));
+  const [initialised, ...others] = findByLabel().filter(
+    (one) => one.slot === token.slot || !knownSerials.has(one.serial),
+  );
+  if (initialised === undefined) {
     throw new QuorateError('hsm-token-missing', `the token was initialised as "${label}", but has disappeared`, {
       hint: 'Run quorate hsm tokens to list the available tokens.',
     });
@@ -322,5 +325,5 @@ function findInitialisedToken(
   if (others.length > 0) {
     throw new QuorateError('hsm-token-ambiguous', `more than one new token has the label "${label}"`);
   }
-  return made;
+  return initialised;
 }

@@ -128,15 +128,15 @@ export class Pkcs11Session {
 
   /** Returns an RSA key's big-endian modulus, which both keys of a pair share. Undefined for other keys. */
   modulus(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
-    return this.#number(key, this.#pkcs11js.CKA_MODULUS);
+    return this.#readBigInteger(key, this.#pkcs11js.CKA_MODULUS);
   }
 
   /** Returns an RSA key's big-endian public exponent. Undefined for other keys, and for private keys that hide it. */
   publicExponent(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
-    return this.#number(key, this.#pkcs11js.CKA_PUBLIC_EXPONENT);
+    return this.#readBigInteger(key, this.#pkcs11js.CKA_PUBLIC_EXPONENT);
   }
 
-  #number({ handle }: Pick<Pkcs11KeyInfo, 'handle'>, type: number): Uint8Array | undefined {
+  #readBigInteger({ handle }: Pick<Pkcs11KeyInfo, 'handle'>, type: number): Uint8Array | undefined {
     const value = readAttribute(this.#module, this.#handle, handle, type);
     return typeof value === 'string' || value.length === 0 ? undefined : value;
   }
@@ -153,7 +153,7 @@ export class Pkcs11Session {
    * Generates an RSA pair. The public key only encrypts; the private key, protected as in `generateAes`, only decrypts.
    */
   generateRsa(key: HsmKeySpec): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
-    return this.#pair(generateRsa(this.#pkcs11js, this.#module, this.#handle, key));
+    return this.#describePair(generateRsa(this.#pkcs11js, this.#module, this.#handle, key));
   }
 
   /**
@@ -163,10 +163,13 @@ export class Pkcs11Session {
     key: Omit<HsmKeySpec, 'bits'>,
     use: 'sign' | 'derive',
   ): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
-    return this.#pair(generateP256(this.#pkcs11js, this.#module, this.#handle, key, use));
+    return this.#describePair(generateP256(this.#pkcs11js, this.#module, this.#handle, key, use));
   }
 
-  #pair({ publicKey, privateKey }: KeyPair): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
+  #describePair({ publicKey, privateKey }: KeyPair): {
+    readonly public: Pkcs11KeyInfo;
+    readonly private: Pkcs11KeyInfo;
+  } {
     return { public: this.describeKey({ handle: publicKey }), private: this.describeKey({ handle: privateKey }) };
   }
 
@@ -260,17 +263,17 @@ export class Pkcs11Session {
     }
   }
 
-  #encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array {
+  #encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, outputBytes: number): Uint8Array {
     this.#begin('C_EncryptInit', mechanism, key);
-    const made = callPkcs11('C_Encrypt', () =>
-      this.#module.C_Encrypt(this.#handle, toBufferView(plaintext), Buffer.alloc(room)),
+    const ciphertext = callPkcs11('C_Encrypt', () =>
+      this.#module.C_Encrypt(this.#handle, toBufferView(plaintext), Buffer.alloc(outputBytes)),
     );
-    return new Uint8Array(made);
+    return new Uint8Array(ciphertext);
   }
 
-  #decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, room: number): Uint8Array {
+  #decrypt(mechanism: Mechanism, key: Handle, ciphertext: Uint8Array, outputBytes: number): Uint8Array {
     this.#begin('C_DecryptInit', mechanism, key);
-    const buffer = Buffer.alloc(room);
+    const buffer = Buffer.alloc(outputBytes);
     try {
       return new Uint8Array(
         callPkcs11('C_Decrypt', () => this.#module.C_Decrypt(this.#handle, toBufferView(ciphertext), buffer)),

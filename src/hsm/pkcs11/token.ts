@@ -80,11 +80,11 @@ const isAvailable = (number: number): boolean => number < 2 ** 32 - 1;
  */
 export function readHsmTokenInfo(module: PKCS11, handle: Handle): HsmToken {
   const info = callPkcs11('C_GetTokenInfo', () => module.C_GetTokenInfo(handle));
-  const told = Object.fromEntries(
+  const reported = Object.fromEntries(
     Object.entries(TOKEN_FLAGS).map(([name, bit]) => [name, (info.flags & bit) !== 0]),
   ) as Record<TokenFlag, boolean>;
   // A token with a user PIN is initialised, whether or not it sets that flag.
-  const flags = { ...told, initialised: told.initialised || told.userPinSet };
+  const flags = { ...reported, initialised: reported.initialised || reported.userPinSet };
   return {
     handle,
     slot: decodeUlong(handle),
@@ -115,26 +115,26 @@ function describeChoice({ label, slot, serial }: HsmTokenSelector): string {
  * Returns the only token that matches the selector.
  * @throws QuorateError `hsm-token-missing` if none matches, `hsm-token-ambiguous` if several do.
  */
-export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSelector): HsmToken {
-  const { label, slot, serial } = choice;
-  const named = label !== undefined || slot !== undefined || serial !== undefined;
-  const fitting = tokens.filter(
+export function selectHsmToken(tokens: readonly HsmToken[], selector: HsmTokenSelector): HsmToken {
+  const { label, slot, serial } = selector;
+  const hasCriteria = label !== undefined || slot !== undefined || serial !== undefined;
+  const matches = tokens.filter(
     (token) =>
       (label === undefined || token.label === label) &&
       (slot === undefined || token.slot === slot) &&
       (serial === undefined || token.serial === serial) &&
-      (named || token.flags.initialised),
+      (hasCriteria || token.flags.initialised),
   );
-  const [token, ...others] = fitting;
-  const what = named ? `token with ${describeChoice(choice)}` : 'initialised token';
+  const [token, ...others] = matches;
+  const description = hasCriteria ? `token with ${describeChoice(selector)}` : 'initialised token';
   if (token === undefined) {
-    throw new QuorateError('hsm-token-missing', `there is no ${what}`, {
-      hint: describeAvailableTokens(tokens, choice),
+    throw new QuorateError('hsm-token-missing', `there is no ${description}`, {
+      hint: describeAvailableTokens(tokens, selector),
     });
   }
   if (others.length > 0) {
-    throw new QuorateError('hsm-token-ambiguous', `more than one ${what} was found (${fitting.length})`, {
-      hint: `Choose one by its serial number: ${fitting.map((one) => one.serial).join(', ')}.`,
+    throw new QuorateError('hsm-token-ambiguous', `more than one ${description} was found (${matches.length})`, {
+      hint: `Choose one by its serial number: ${matches.map((one) => one.serial).join(', ')}.`,
     });
   }
   return token;
@@ -145,14 +145,14 @@ function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: H
   if (slot !== undefined) {
     return 'Run quorate hsm tokens to list the slots. Slot numbers can change, unlike labels and serial numbers.';
   }
-  const there = tokens.filter(({ flags }) => flags.initialised);
-  if (there.length === 0) {
+  const initialised = tokens.filter(({ flags }) => flags.initialised);
+  if (initialised.length === 0) {
     return 'No token is initialised. Check that the HSM is connected, or initialise a new token with quorate hsm init.';
   }
-  const successor = there.find((one) => one.label === label);
-  return successor === undefined
-    ? `Available tokens: ${there.map((one) => `"${one.label}"`).join(', ')}.`
-    : `An HSM token with the serial number ${successor.serial} has this label: if it is the replacement, use that serial number.`;
+  const replacement = initialised.find((one) => one.label === label);
+  return replacement === undefined
+    ? `Available tokens: ${initialised.map((one) => `"${one.label}"`).join(', ')}.`
+    : `An HSM token with the serial number ${replacement.serial} has this label: if it is the replacement, use that serial number.`;
 }
 
 /** A slot whose token information cannot be read. */

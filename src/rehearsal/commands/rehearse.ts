@@ -114,11 +114,11 @@ export const command = defineCommand({
         hint: 'Use --seal transit to rehearse auto-unseal on Vault.',
       });
     }
-    const wanted = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
-    const server = await chooseServerBinary(programs, context.env, wanted, agenda);
+    const requestedProduct = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
+    const server = await chooseServerBinary(programs, context.env, requestedProduct, agenda);
     const directory = await chooseDirectory(cwd, values.directory);
     const { createTerminalParticipantPrompts } = await import('../../ceremony/cli/terminal-participant-prompts.ts');
-    const started = Date.now();
+    const startedAt = Date.now();
     const rehearsal = await rehearse({
       directory,
       agenda,
@@ -147,13 +147,15 @@ export const command = defineCommand({
         ? { play: (homes) => createTerminalParticipantPrompts(context, programs, { homes }) }
         : {}),
     });
-    output.result({ ...rehearsal }, () => renderSummaryLines(rehearsal, Date.now() - started));
+    output.result({ ...rehearsal }, () => renderSummaryLines(rehearsal, Date.now() - startedAt));
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
   },
 });
 
-async function chooseDirectory(cwd: string, named: string | undefined): Promise<string> {
-  return named === undefined ? realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-'))) : resolve(cwd, named);
+async function chooseDirectory(cwd: string, requestedDirectory: string | undefined): Promise<string> {
+  return requestedDirectory === undefined
+    ? realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-')))
+    : resolve(cwd, requestedDirectory);
 }
 
 function assertNoCeremonyOptions(scenario: string, options: Readonly<Record<string, unknown>>): void {
@@ -202,7 +204,7 @@ async function runAndReport<Result extends ScenarioResult>(
   const { output, env, signal } = context;
   const [{ chooseServerBinary }, programs] = await Promise.all([import('../server-binary.ts'), context.programs()]);
   const server = await chooseServerBinary(programs, env, values.server as ServerProduct | undefined);
-  const started = Date.now();
+  const startedAt = Date.now();
   const rehearsal = await rehearse({
     directory: await chooseDirectory(context.cwd, values.directory),
     server,
@@ -212,7 +214,7 @@ async function runAndReport<Result extends ScenarioResult>(
     say: output.say,
     signal,
   });
-  output.result(rehearsal, () => renderSummary(rehearsal, Date.now() - started));
+  output.result(rehearsal, () => renderSummary(rehearsal, Date.now() - startedAt));
   return rehearsal.verified ? EXIT.done : EXIT.unverified;
 }
 
@@ -223,23 +225,26 @@ async function stopKeptRehearsal(context: CommandContext, folder: string): Promi
     import('../../local-cluster/stop-running-rehearsal.ts'),
     context.programs(),
   ]);
-  const standing = await realpath(context.cwd);
-  const { stopped, left } = await stopRunningRehearsal(folder, run, standing);
-  let rest = left;
-  if (rest.length > 0 && prompts.interactive) {
+  const workingDirectory = await realpath(context.cwd);
+  const { stopped, left } = await stopRunningRehearsal(folder, run, workingDirectory);
+  let remainingFiles = left;
+  if (remainingFiles.length > 0 && prompts.interactive) {
     output.say(`These files in ${folder} were not created by the rehearsal:`);
-    for (const line of summariseFiles(rest)) output.say(line);
+    for (const line of summariseFiles(remainingFiles)) output.say(line);
     if (await prompts.confirm('Delete them as well?')) {
-      await removeFilesAndEmptyFolders(folder, rest, standing);
-      rest = [];
+      await removeFilesAndEmptyFolders(folder, remainingFiles, workingDirectory);
+      remainingFiles = [];
     }
   }
-  const fate = existsSync(folder) ? 'deleted the files of the rehearsal' : 'deleted the folder';
-  output.result({ stopped, left: rest }, () => [
-    `${stopped.length === 0 ? 'no peer was running' : `stopped ${stopped.join(', ')}`}; ${fate}`,
-    ...(rest.length === 0
+  const deletionSummary = existsSync(folder) ? 'deleted the files of the rehearsal' : 'deleted the folder';
+  output.result({ stopped, left: remainingFiles }, () => [
+    `${stopped.length === 0 ? 'no peer was running' : `stopped ${stopped.join(', ')}`}; ${deletionSummary}`,
+    ...(remainingFiles.length === 0
       ? []
-      : [`kept these files in ${folder}, because the rehearsal did not create them:`, ...summariseFiles(rest)]),
+      : [
+          `kept these files in ${folder}, because the rehearsal did not create them:`,
+          ...summariseFiles(remainingFiles),
+        ]),
   ]);
 }
 
@@ -248,8 +253,11 @@ const MAX_LISTED_FILES = 10;
 /** Formats a short list of files, with deeply nested files collapsed into their folders. */
 function summariseFiles(files: readonly string[]): string[] {
   const names = [...new Set(files.map((file) => file.replace(/^([^/]+\/[^/]+\/).*$/, '$1')))];
-  const more = names.length - MAX_LISTED_FILES;
-  return [...names.slice(0, MAX_LISTED_FILES).map((name) => `  ${name}`), ...(more > 0 ? [`  and ${more} more`] : [])];
+  const omittedCount = names.length - MAX_LISTED_FILES;
+  return [
+    ...names.slice(0, MAX_LISTED_FILES).map((name) => `  ${name}`),
+    ...(omittedCount > 0 ? [`  and ${omittedCount} more`] : []),
+  ];
 }
 
 function createSealFactory(context: CommandContext, kind: string): (folder: string) => Promise<SoftHsmSeal> {
@@ -274,17 +282,17 @@ function createSealFactory(context: CommandContext, kind: string): (folder: stri
   };
 }
 
-function renderSummaryLines(rehearsal: RehearsalResult, milliseconds: number): string[] {
+function renderSummaryLines(rehearsal: RehearsalResult, elapsedMs: number): string[] {
   const { directory, ceremony, record, initRecord, unsealRecord, report, verified, kept, shares, threshold } =
     rehearsal;
-  const ofInit =
+  const initSummary =
     unsealRecord === undefined
       ? `three peers auto-unsealed, recovery shares for ${shares} custodians`
       : `${threshold} of ${shares} custodians unsealed three peers`;
-  const opened = initRecord === undefined ? ofInit : `your ${ceremony} script completed`;
+  const outcome = initRecord === undefined ? initSummary : `your ${ceremony} script completed`;
   return [
     '',
-    `REHEARSAL completed in ${Math.round(milliseconds / 1000)} s: ${opened}`,
+    `REHEARSAL completed in ${Math.round(elapsedMs / 1000)} s: ${outcome}`,
     '',
     `  record     ${record}`,
     `  report     ${report}   (open it in a browser)`,
@@ -304,15 +312,15 @@ function renderSummaryLines(rehearsal: RehearsalResult, milliseconds: number): s
 
 function renderPracticeLines({ directory, custodians }: RehearsalResult): string[] {
   const [first] = custodians;
-  const inside = (path: string): string => `'${relative(directory, path)}'`;
+  const quoteRelativePath = (path: string): string => `'${relative(directory, path)}'`;
   return [
     '',
     `  the cluster is running: cd ${directory} && quorate status`,
     ...(first === undefined
       ? []
       : [
-          `  a custodian's share:    quorate custodian decrypt ${inside(first.shareFile)} \\`,
-          `                            --gnupg-home ${inside(first.gnupgHome)} --output 1.share`,
+          `  a custodian's share:    quorate custodian decrypt ${quoteRelativePath(first.shareFile)} \\`,
+          `                            --gnupg-home ${quoteRelativePath(first.gnupgHome)} --output 1.share`,
         ]),
     '  practise:               quorate drill --share-file 1.share',
     `  stop it with:           quorate rehearse --stop ${directory}`,

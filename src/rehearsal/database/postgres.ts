@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
 import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildPostgresMarkerArgument } from '../../local-cluster/stop-running-rehearsal.ts';
+import { buildPostgresProcessTag } from '../../local-cluster/stop-running-rehearsal.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
@@ -84,10 +84,10 @@ export class TemporaryPostgres {
   async discard(): Promise<void> {
     const child = this.#child;
     if (child?.pid !== undefined && isChildProcessRunning(child)) {
-      const group = -child.pid;
+      const processGroup = -child.pid;
       const exited = once(child, 'exit');
-      const timer = setTimeout(() => process.kill(group, 'SIGKILL'), STOP_TIMEOUT_MS);
-      process.kill(group, STOP_SIGNAL);
+      const timer = setTimeout(() => process.kill(processGroup, 'SIGKILL'), STOP_TIMEOUT_MS);
+      process.kill(processGroup, STOP_SIGNAL);
       await exited;
       clearTimeout(timer);
     }
@@ -130,7 +130,7 @@ export class TemporaryPostgres {
       // The default socket folder belongs to the machine's own PostgreSQL.
       '--unix_socket_directories=',
       '--fsync=off',
-      buildPostgresMarkerArgument(folder),
+      buildPostgresProcessTag(folder),
     ]);
     await this.#waitUntil(async () => {
       if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');
@@ -142,7 +142,7 @@ export class TemporaryPostgres {
   async #spawn(program: string, args: readonly string[]): Promise<ChildProcess> {
     const { binaries, folder } = this.#options;
     const log = await open(join(folder, LOG_FILE), 'a');
-    const inherited = await open(folder, 'r');
+    const folderHandle = await open(folder, 'r');
     const command = [join(binaries, program), '-D', this.#locate(DATA_FOLDER), ...args];
     try {
       const child = spawn('/bin/sh', ['-c', WAIT_THEN_EXEC_SHELL_SCRIPT, 'quorate-postgres', ...command], {
@@ -151,14 +151,14 @@ export class TemporaryPostgres {
         // The user's PG* variables would change the server, and a locale would translate the log.
         env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
         detached: true,
-        stdio: ['pipe', log.fd, log.fd, inherited.fd],
+        stdio: ['pipe', log.fd, log.fd, folderHandle.fd],
       });
       this.#child = child;
       // The whole group, because initdb has child processes.
       await startProcessUnderWatchdog(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
       return child;
     } finally {
-      await Promise.all([log.close(), inherited.close()]);
+      await Promise.all([log.close(), folderHandle.close()]);
     }
   }
 

@@ -62,12 +62,12 @@ async function perform(
 ): Promise<DatabaseRehearsal> {
   const folder = join(directory, DATABASE_REHEARSAL_FOLDERS.postgres);
   const superuser = { name: POSTGRES_SUPERUSER, password: generatePassword() };
-  const starting = [
+  const startups = [
     startUnsealedServer(join(directory, DATABASE_REHEARSAL_FOLDERS.server), server, signal),
     TemporaryPostgres.start({ binaries, folder, superuser, run, signal }),
   ] as const;
-  for (const one of starting) onDiscard(async () => (await one).discard());
-  const [cluster, postgres] = await Promise.all(starting);
+  for (const startup of startups) onDiscard(async () => (await startup).discard());
+  const [cluster, postgres] = await Promise.all(startups);
   await writeDatabaseRehearsalFiles(directory, {
     serverAddress: cluster.peers[0]?.address ?? '',
     postgresPort: postgres.port,

@@ -12,10 +12,10 @@ export function quoteShellArgument(value: string): string {
 }
 
 /** Breaks a command into lines that fit a terminal, and that a shell reads as the same command. */
-export function wrapShellCommandLines(command: string, lead: string, indent: string): string[] {
+export function wrapShellCommandLines(command: string, prefix: string, indent: string): string[] {
   const [first = '', ...units] = command.match(UNIT) ?? [];
   const lines: string[] = [];
-  let line = `${lead}${first}`;
+  let line = `${prefix}${first}`;
   for (const unit of units) {
     if (unit === '|' || `${line} ${unit}${CONTINUATION}`.length > MAX_LINE_COLUMNS) {
       lines.push(`${line}${CONTINUATION}`);

@@ -27,9 +27,9 @@ export async function startUnsealedServer(
     // The scenario writes its own quorate.yaml, and a second file would mislead.
     await rm(cluster.configFile);
     const session = await initialiseAndUnsealPeer(peer, signal);
-    const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['root'] });
+    const response = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['root'] });
     session.close();
-    const token = getResponseSection(created, 'auth')['client_token'];
+    const token = getResponseSection(response, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');
     await writeNewFile(join(cluster.folder, OPERATOR_TOKEN_FILE), token);
     return cluster;

@@ -54,8 +54,8 @@ export async function rehearseMpcNodeEnrollment(
   return key;
 }
 
-export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
-  const { directory, addresses, people, transcript } = scene;
+export async function setUpWallet(context: WalletScenarioContext): Promise<void> {
+  const { directory, addresses, people, transcript } = context;
   transcript.beginStep('setup', "Create each MPC node's signing key, and a KV store for its share in its cluster");
   const nodes = await Promise.all(
     REHEARSAL_MPC_NODES.map(async (node) => {
@@ -63,7 +63,7 @@ export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
       return {
         ...node,
         address: addresses.get(node.region) ?? '',
-        signingKey: await rehearseMpcNodeEnrollment(scene, node),
+        signingKey: await rehearseMpcNodeEnrollment(context, node),
       };
     }),
   );
@@ -75,10 +75,10 @@ export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
 }
 
 /** @returns the wallet's public key. */
-export async function generateWalletKey(scene: WalletScenarioContext): Promise<string> {
-  const { transcript } = scene;
+export async function generateWalletKey(context: WalletScenarioContext): Promise<string> {
+  const { transcript } = context;
   transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands run in parallel)');
-  await runEpoch(scene, buildKeygenCommand);
+  await runEpoch(context, buildKeygenCommand);
   const publicKey = (
     await transcript.run(
       MPC_NODE_TO_DESTROY_AND_RESTORE.name,
@@ -107,10 +107,10 @@ export async function signMessage(
   return { step, message, signature: invalid ?? signatures[0] ?? '', verified };
 }
 
-export async function refreshShares(scene: WalletScenarioContext): Promise<void> {
-  scene.transcript.beginStep('refresh', 'Refresh the MPC key shares (three commands run in parallel)');
-  await runEpoch(scene, (node) => buildKeyShareRefreshCommand(node, 'refresh'));
-  scene.transcript.note(
+export async function refreshShares(context: WalletScenarioContext): Promise<void> {
+  context.transcript.beginStep('refresh', 'Refresh the MPC key shares (three commands run in parallel)');
+  await runEpoch(context, (node) => buildKeyShareRefreshCommand(node, 'refresh'));
+  context.transcript.note(
     `The wallet has new shares (version ${REFRESHED_EPOCH}) of the same key. The old shares are retired.`,
   );
 }
@@ -142,10 +142,10 @@ export async function rehearseShareBackupDecryptionTest(
     .map((name) => getSimulatedCustodian(people, name));
   const drill = `quorate shares drill ${backup}`;
   await Promise.all(
-    custodians.map((one) =>
+    custodians.map((custodian) =>
       transcript.run(
-        one.name,
-        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildSignerFlags(directory, one)}`,
+        custodian.name,
+        `${buildGnupgHomeEnvPrefix(directory, custodian)} ${drill} ${buildSignerFlags(directory, custodian)}`,
       ),
     ),
   );

@@ -52,13 +52,13 @@ export async function simulateMpcNodeLoss({ directory, transcript }: WalletScena
   transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
 }
 
-export async function rehearseMpcNodeKeyReplacement(scene: WalletScenarioContext): Promise<void> {
-  const { transcript } = scene;
+export async function rehearseMpcNodeKeyReplacement(context: WalletScenarioContext): Promise<void> {
+  const { transcript } = context;
   transcript.beginStep(
     'replace-key',
     `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, add it to quorate.yaml, and update the KV stores`,
   );
-  const key = await rehearseMpcNodeEnrollment(scene, MPC_NODE_TO_DESTROY_AND_RESTORE);
+  const key = await rehearseMpcNodeEnrollment(context, MPC_NODE_TO_DESTROY_AND_RESTORE);
   await transcript.run(
     REHEARSAL_OPERATOR_NAME,
     `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} --key ${key} --yes`,
@@ -67,8 +67,8 @@ export async function rehearseMpcNodeKeyReplacement(scene: WalletScenarioContext
 }
 
 /** @returns the folder of the ceremony's record, relative to the rehearsal's. */
-export async function rehearseShareRestore(scene: WalletScenarioContext, backup: string): Promise<string> {
-  const { directory, transcript } = scene;
+export async function rehearseShareRestore(context: WalletScenarioContext, backup: string): Promise<string> {
+  const { directory, transcript } = context;
   transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
   const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
   await Promise.all([
@@ -76,15 +76,15 @@ export async function rehearseShareRestore(scene: WalletScenarioContext, backup:
       MPC_NODE_TO_DESTROY_AND_RESTORE.name,
       `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE)} ${options}`,
     ),
-    handOverPieces(scene),
+    handOverPieces(context),
   ]);
   const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
   return join(WALLET_REHEARSAL_FOLDERS.records, name);
 }
 
-async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
-  const { directory, people, transcript } = scene;
-  const invitation = await waitForInvitation(scene);
+async function handOverPieces(context: WalletScenarioContext): Promise<void> {
+  const { directory, people, transcript } = context;
+  const invitation = await waitForInvitation(context);
   const words = deriveVerificationWords(
     parseCeremonyInvitation((await readTextFile(join(directory, invitation))).trim()),
   ).join(' ');
@@ -128,9 +128,9 @@ export async function signAndVerifyRestoreCeremonyRecord(
   transcript.beginStep('record', 'Sign the record of the restore, and verify it');
   const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
-    signers.map(async (one) => {
-      await transcript.run(one.name, `quorate ceremony sign ${record} ${buildSignerFlags(directory, one)}`);
-      return `${toSignatureFileBaseName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
+    signers.map(async (signer) => {
+      await transcript.run(signer.name, `quorate ceremony sign ${record} ${buildSignerFlags(directory, signer)}`);
+      return `${toSignatureFileBaseName(signer.name)} ${(await readTextFile(signer.sshPublicFile)).trim()}\n`;
     }),
   );
   await writeNewFile(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));

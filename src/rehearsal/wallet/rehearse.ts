@@ -68,21 +68,21 @@ async function perform(
   { directory, transcript, log, signal, onDiscard }: RehearsalScenarioContext,
 ): Promise<WalletRehearsal> {
   const names = [REHEARSAL_OPERATOR_NAME, ...REHEARSAL_MPC_NODES.flatMap(({ custodians }) => custodians)];
-  const creating = createSimulatedCustodians({
+  const custodiansPromise = createSimulatedCustodians({
     folder: join(directory, WALLET_REHEARSAL_FOLDERS.people),
     names,
     run,
     signal,
   });
-  const starting = REHEARSAL_MPC_NODES.map(({ region }) =>
+  const clusterPromises = REHEARSAL_MPC_NODES.map(({ region }) =>
     startUnsealedServer(join(directory, region), server, signal),
   );
-  onDiscard(async () => (await creating).leave());
-  for (const cluster of starting) onDiscard(async () => (await cluster).discard());
-  const [custodians, clusters] = await Promise.all([creating, Promise.all(starting)]);
+  onDiscard(async () => (await custodiansPromise).leave());
+  for (const cluster of clusterPromises) onDiscard(async () => (await cluster).discard());
+  const [custodians, clusters] = await Promise.all([custodiansPromise, Promise.all(clusterPromises)]);
   const addresses = new Map(clusters.map(({ folder, peers }) => [basename(folder), peers[0]?.address ?? '']));
-  const scene = { directory, addresses, people: custodians.people, transcript, signal };
-  const { backup, record, ...result } = await runSteps(scene);
+  const context = { directory, addresses, people: custodians.people, transcript, signal };
+  const { backup, record, ...result } = await runSteps(context);
   if (keep) await keepRunning(directory, clusters, custodians);
   return {
     scenario: 'wallet',
@@ -100,20 +100,25 @@ async function perform(
 }
 
 async function runSteps(
-  scene: WalletScenarioContext,
+  context: WalletScenarioContext,
 ): Promise<Pick<WalletRehearsal, 'publicKey' | 'signatures' | 'backup' | 'record' | 'recordVerified'>> {
-  await setUpWallet(scene);
-  const publicKey = await generateWalletKey(scene);
-  const first = await signMessage(scene, publicKey, 'sign', 'Start both MPC nodes, and sign a message');
-  await refreshShares(scene);
-  const backup = await backUpShares(scene);
-  await rehearseShareBackupDecryptionTest(scene, backup);
-  await simulateMpcNodeLoss(scene);
-  await rehearseMpcNodeKeyReplacement(scene);
-  const record = await rehearseShareRestore(scene, backup);
-  const recordVerified = await signAndVerifyRestoreCeremonyRecord(scene, record);
-  const second = await signMessage(scene, publicKey, 'sign-again', 'Sign another message, with the restored share');
-  return { publicKey, signatures: [first, second], backup, record, recordVerified };
+  await setUpWallet(context);
+  const publicKey = await generateWalletKey(context);
+  const firstSignature = await signMessage(context, publicKey, 'sign', 'Start both MPC nodes, and sign a message');
+  await refreshShares(context);
+  const backup = await backUpShares(context);
+  await rehearseShareBackupDecryptionTest(context, backup);
+  await simulateMpcNodeLoss(context);
+  await rehearseMpcNodeKeyReplacement(context);
+  const record = await rehearseShareRestore(context, backup);
+  const recordVerified = await signAndVerifyRestoreCeremonyRecord(context, record);
+  const secondSignature = await signMessage(
+    context,
+    publicKey,
+    'sign-again',
+    'Sign another message, with the restored share',
+  );
+  return { publicKey, signatures: [firstSignature, secondSignature], backup, record, recordVerified };
 }
 
 async function keepRunning(

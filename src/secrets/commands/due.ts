@@ -47,7 +47,7 @@ export const command = defineCommand({
     // Use the server's clock, which dated the secrets. It reports whole seconds, so round up.
     const { serverTime = Date.now() } = await session.peer.health({ signal: context.signal });
     const now = serverTime + 1000;
-    const found = await context.output.progress('reading the metadata', (update) =>
+    const scan = await context.output.progress('reading the metadata', (update) =>
       scanSecretMetadata(session, paths, {
         ...{ signal: context.signal, now },
         progress: (count) => {
@@ -55,12 +55,15 @@ export const command = defineCommand({
         },
       }),
     );
-    const judged = found.secrets.map((secret) => ({ secret, ...evaluateRotationDue(secret, { now, every, within }) }));
-    const isWanting = ({ secret, state }: EvaluatedSecret): boolean =>
+    const evaluated = scan.secrets.map((secret) => ({
+      secret,
+      ...evaluateRotationDue(secret, { now, every, within }),
+    }));
+    const needsAction = ({ secret, state }: EvaluatedSecret): boolean =>
       ACTION_REQUIRED_STATES.has(state) || (values['require-owner'] === true && secret.owner === undefined);
-    const wanting = judged.filter(isWanting);
-    const rows = values.all === true ? judged : wanting;
-    const shown = rows.map(({ secret, state, due }) => ({
+    const actionRequired = evaluated.filter(needsAction);
+    const rows = values.all === true ? evaluated : actionRequired;
+    const jsonRows = rows.map(({ secret, state, due }) => ({
       path: secret.path,
       owner: secret.owner ?? null,
       state,
@@ -69,12 +72,12 @@ export const command = defineCommand({
       rotateEvery: secret.rotateEvery ?? values.every ?? null,
       due: due === undefined ? null : toIsoString(due),
     }));
-    const { unread } = found;
-    context.output.result({ secrets: shown, unread, examined: judged.length }, (width) =>
+    const { unread } = scan;
+    context.output.result({ secrets: jsonRows, unread, examined: evaluated.length }, (width) =>
       rows.length === 0 ? [] : formatTableToWidth(...buildTable(context, rows, now), width),
     );
-    summarise(context, judged, wanting.length, found);
-    return wanting.length + unread.length === 0 ? EXIT.done : EXIT.unverified;
+    summarise(context, evaluated, actionRequired.length, scan);
+    return actionRequired.length + unread.length === 0 ? EXIT.done : EXIT.unverified;
   },
 });
 
@@ -93,25 +96,25 @@ function buildTable(
   rows: readonly EvaluatedSecret[],
   now: number,
 ): [readonly (readonly string[])[], readonly string[]] {
-  const span = (time: number): string => formatDuration(Math.abs(now - time) / 1000);
-  const stateOf = ({ state, due, secret }: EvaluatedSecret): string => {
+  const formatDistance = (time: number): string => formatDuration(Math.abs(now - time) / 1000);
+  const formatState = ({ state, due, secret }: EvaluatedSecret): string => {
     if (state === 'unscheduled') return 'no rotate-every';
     if (due === undefined) return paint.bad(`invalid rotate-every: ${sanitiseLogText(secret.rotateEvery ?? '')}`);
-    return state === 'due' ? paint.bad(`overdue by ${span(due)}`) : `due in ${span(due)}`;
+    return state === 'due' ? paint.bad(`overdue by ${formatDistance(due)}`) : `due in ${formatDistance(due)}`;
   };
   const lines = rows.map((row) => [
     sanitiseLogText(row.secret.path),
     row.secret.owner === undefined ? paint.warn('none') : sanitiseLogText(row.secret.owner),
-    stateOf(row),
-    `${span(row.secret.written)} ago`,
+    formatState(row),
+    `${formatDistance(row.secret.written)} ago`,
   ]);
   return [lines, ['secret', 'owner', 'state', 'written']];
 }
 
 function summarise(
   { output }: CommandContext,
-  judged: readonly EvaluatedSecret[],
-  wanting: number,
+  evaluated: readonly EvaluatedSecret[],
+  actionCount: number,
   { unread }: SecretMetadataScan,
 ): void {
   for (const { path, why } of unread.slice(0, MAX_LISTED_PATHS))
@@ -120,10 +123,12 @@ function summarise(
     output.warn(`not checked: ${unread.length - MAX_LISTED_PATHS} more; use --format json to list them`);
   if (unread.some(({ why }) => why === 'denied'))
     output.say('The token needs the list and read capabilities on the metadata, such as secret/metadata/*.');
-  const unscheduled = judged.filter(({ state }) => state === 'unscheduled').length;
-  const rest =
+  const unscheduled = evaluated.filter(({ state }) => state === 'unscheduled').length;
+  const unscheduledNote =
     unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every metadata (check with --every, list with --all)`;
-  output.say(`${formatCount(judged.length, 'secret', 'secrets')} checked; ${wanting} to rotate or correct${rest}`);
+  output.say(
+    `${formatCount(evaluated.length, 'secret', 'secrets')} checked; ${actionCount} to rotate or correct${unscheduledNote}`,
+  );
 }
 
 /** @throws QuorateError `usage`. */

@@ -47,13 +47,13 @@ export const command = defineCommand({
       text: 'stores the fields that ./new-key prints, such as {"api-key": "..."}; other fields are unchanged',
     },
   ],
-  async run(context, values, [path = '', ...words]) {
+  async run(context, values, [path = '', ...programArguments]) {
     const selectors = values.kv?.map((one) => parseSecretSelector(one)) ?? [
       { path, field: undefined, name: undefined },
     ];
     let secret: RotatedSecret | undefined;
     await runProgram(context, values, {
-      command: words,
+      command: programArguments,
       onExpiry: 'ignore',
       capture: MAX_SECRET_BYTES,
       providers: [
@@ -62,18 +62,18 @@ export const command = defineCommand({
           return createKvSecretProvider({ selectors, templates: new Map(), isWatched: false }, run);
         },
       ],
-      async afterExit(job, end, env) {
-        const printed = (await job.output) ?? new Uint8Array();
+      async afterExit(job, exit, env) {
+        const stdout = (await job.output) ?? new Uint8Array();
         try {
           if (secret === undefined)
             throw new QuorateError('bug', 'the rotation program finished before the secret was read');
-          const fields = parseProgramOutput(words[0] ?? '', end, printed);
+          const fields = parseProgramOutput(programArguments[0] ?? '', exit, stdout);
           const version = await storeOrUndo(context, secret, fields, () =>
-            runUndoProgram(context, values.undo, env, printed),
+            runUndoProgram(context, values.undo, env, stdout),
           );
           context.output.result({ path, version }, () => [`rotated  ${path}, version ${version}`]);
         } finally {
-          printed.fill(0);
+          stdout.fill(0);
         }
       },
     });
@@ -95,14 +95,14 @@ async function openSecret(
   signal: AbortSignal,
 ): Promise<RotatedSecret> {
   const place = await resolveKvLocation(session, path, signal);
-  const data = `${place.mount}/data/${place.path}`;
-  const lacking = await fetchMissingCapabilities(current.session, [[data, 'read', 'update']], {
+  const dataPath = `${place.mount}/data/${place.path}`;
+  const missingCapabilities = await fetchMissingCapabilities(current.session, [[dataPath, 'read', 'update']], {
     reading: false,
     signal,
   });
-  if (lacking.length > 0) {
+  if (missingCapabilities.length > 0) {
     throw new QuorateError('denied', `this token may not write ${path}, so the rotation program was not started`, {
-      hint: `The token needs: path "${data}" { capabilities = ["read", "update"] }`,
+      hint: `The token needs: path "${dataPath}" { capabilities = ["read", "update"] }`,
     });
   }
   // This read precedes the read for the program's variables, so a write in between fails the check-and-set.
@@ -113,8 +113,8 @@ async function openSecret(
   });
 }
 
-async function resolveKvLocation(asker: VaultRequester, path: string, signal: AbortSignal): Promise<KvV2Location> {
-  const { mount, isVersioned } = await findKvMount(asker, path, { signal });
+async function resolveKvLocation(requester: VaultRequester, path: string, signal: AbortSignal): Promise<KvV2Location> {
+  const { mount, isVersioned } = await findKvMount(requester, path, { signal });
   const rest = path.slice(mount.length + 1);
   if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH must name a secret, not a folder');
   if (isVersioned) return { mount, path: rest };
@@ -160,15 +160,15 @@ async function storeOrUndo(
 function parseProgramOutput(
   name: string,
   { status, signal }: ChildJobExit,
-  printed: Uint8Array,
+  stdout: Uint8Array,
 ): Readonly<Record<string, unknown>> {
   const hint =
     'Nothing was written. If the rotation program created a new value, revoke it in the system that issued it.';
   if (status !== 0) {
-    const how = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
-    throw new QuorateError('program-failed', `${name} ${how}`, { hint });
+    const failure = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
+    throw new QuorateError('program-failed', `${name} ${failure}`, { hint });
   }
-  const fields = parseSecretFields(printed);
+  const fields = parseSecretFields(stdout);
   if (fields !== undefined) return fields;
   throw new QuorateError('program-failed', `${name} did not print the fields of a new value as one JSON object`, {
     hint: `${hint} The program must print only an object like {"api-key": "..."}, with no empty or null fields.`,
@@ -183,22 +183,22 @@ async function runUndoProgram(
   context: CommandContext,
   undo: string | undefined,
   env: Readonly<Record<string, string>>,
-  printed: Uint8Array,
+  stdout: Uint8Array,
 ): Promise<string> {
-  const left =
+  const notStoredHint =
     'The new value was not stored and is still valid: revoke it in the system that issued it, then run this command again.';
-  if (undo === undefined) return `${left} Use --undo PROGRAM to automate the revocation.`;
-  const text = new Secret(printed);
+  if (undo === undefined) return `${notStoredHint} Use --undo PROGRAM to automate the revocation.`;
+  const text = new Secret(stdout);
   try {
     const input = { descriptor: 0, text };
     // Discard its output, which may also be secret.
     const job = await context.startJob({ command: [undo], env, cwd: context.cwd, input, capture: 0 });
     const { status } = await job.ended;
     if (status === 0) return `${undo} revoked the new value. Run this command again.`;
-    return `${undo} failed. ${left}`;
+    return `${undo} failed. ${notStoredHint}`;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    return `${error.message}. ${left}`;
+    return `${error.message}. ${notStoredHint}`;
   } finally {
     text.wipe();
   }

@@ -12,7 +12,7 @@ import {
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
 import { DenyRuleBypassSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
 import {
-  joinEscalationSteps,
+  mergeEscalationChains,
   type TokenWithEscalationSteps,
   type PrivilegeEscalationStep,
 } from './privilege-escalation-steps.ts';
@@ -43,10 +43,10 @@ const OPERATION_VERBS: Readonly<Record<ShareOperation, string>> = {
 
 /** Finds all key shares that a set of credentials can reach on one cluster, in any number of steps. */
 export class AccessPathSearch {
-  readonly #world: ClusterAccessModel;
+  readonly #model: ClusterAccessModel;
   readonly #evaluator: PolicyEvaluator;
   readonly #nodes: readonly (WalletNodeRef & { readonly namespace: string; readonly mount: string })[];
-  readonly #ways = new Map<string, ShareAccessPath>();
+  readonly #accessPaths = new Map<string, ShareAccessPath>();
   readonly #seen = new Set<string>();
   readonly #queue: TokenWithEscalationSteps[] = [];
   readonly #visited: TokenWithEscalationSteps[] = [];
@@ -64,13 +64,13 @@ export class AccessPathSearch {
   /** Policies that can be written, but that no principal holds. */
   readonly #written = new Map<NamespacedPolicyName, readonly PrivilegeEscalationStep[]>();
 
-  constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
-    this.#world = world;
+  constructor(model: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
+    this.#model = model;
     this.#evaluator = evaluator;
-    this.#removals = new DenyRuleBypassSearch(world, evaluator);
+    this.#removals = new DenyRuleBypassSearch(model, evaluator);
     this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
       nodes
-        .filter(({ cluster }) => cluster === world.export.cluster)
+        .filter(({ cluster }) => cluster === model.export.cluster)
         .map(({ name: node, namespace, mount }) => ({ wallet, node, namespace, mount })),
     );
   }
@@ -88,16 +88,16 @@ export class AccessPathSearch {
     while (this.#queue.length > 0) {
       for (const next of this.#queue.splice(0)) {
         this.#visit(next);
-        if (this.#complete) return [...this.#ways.values()];
+        if (this.#complete) return [...this.#accessPaths.values()];
       }
       for (const { credential, trail } of this.#removals.reduce()) this.#push(credential, trail);
     }
-    return [...this.#ways.values()];
+    return [...this.#accessPaths.values()];
   }
 
   /** Whether every operation on every share has a path. Later paths cannot be shorter. */
   get #complete(): boolean {
-    return this.#ways.size === this.#nodes.length * ALL_OPERATIONS.length;
+    return this.#accessPaths.size === this.#nodes.length * ALL_OPERATIONS.length;
   }
 
   #push(credential: SimulatedVaultToken, trail: readonly PrivilegeEscalationStep[]): void {
@@ -108,11 +108,11 @@ export class AccessPathSearch {
     this.#queue.push({ credential, trail });
   }
 
-  #visit(open: TokenWithEscalationSteps): void {
-    const { credential, trail } = open;
-    this.#visited.push(open);
-    for (const meet of this.#pending.values()) meet(open);
-    this.#removals.add(open);
+  #visit(reached: TokenWithEscalationSteps): void {
+    const { credential, trail } = reached;
+    this.#visited.push(reached);
+    for (const tryPair of this.#pending.values()) tryPair(reached);
+    this.#removals.add(reached);
     for (const key of [...credential.token, ...credential.identity]) {
       if (getPolicyName(key) === 'root')
         this.#becomeAdmin(getPolicyNamespace(key), [...trail, { text: 'has the root policy' }]);
@@ -141,7 +141,7 @@ export class AccessPathSearch {
         this.#becomeAdmin(effect.namespace, step(`writes ${path}`));
         break;
       case 'policies':
-        this.#takePolicies(effect.namespace, step(`grants itself policies with ${formatPlaceholderPath(path)}`));
+        this.#obtainPolicies(effect.namespace, step(`grants itself policies with ${formatPlaceholderPath(path)}`));
         break;
       case 'writes':
         this.#write(
@@ -156,10 +156,10 @@ export class AccessPathSearch {
         this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
         break;
       case 'mount':
-        this.#enterMount(effect.accessor, step(`uses ${path} to control who can log in`));
+        this.#controlAuthMethod(effect.accessor, step(`uses ${path} to control who can log in`));
         break;
       case 'issues':
-        for (const role of this.#world.roles.filter((one) => certRoleTrustsCa(one, effect.signs)))
+        for (const role of this.#model.roles.filter((one) => certRoleTrustsCa(one, effect.signs)))
           this.#logIn(
             role,
             step(`logs in as ${role.name} with a certificate that it issues with ${formatPlaceholderPath(path)}`),
@@ -167,7 +167,7 @@ export class AccessPathSearch {
         break;
       case 'entities':
       case 'groups':
-        this.#takeIdentity(effect, step(`assumes another identity with ${formatPlaceholderPath(path)}`));
+        this.#assumeIdentity(effect, step(`assumes another identity with ${formatPlaceholderPath(path)}`));
         break;
       case 'renames':
         this.#push(
@@ -176,14 +176,14 @@ export class AccessPathSearch {
         );
         break;
       case 'children':
-        this.#makeChildren(effect, finding, credential, step(`creates a token with ${path}`));
+        this.#createChildTokens(effect, finding, credential, step(`creates a token with ${path}`));
         break;
       case 'role-token':
-        for (const one of listTokensIssuedByTokenRole(this.#world, effect.role, credential)) {
+        for (const one of listTokensIssuedByTokenRole(this.#model, effect.role, credential)) {
           this.#push(one, step(`creates a token with ${path}`));
         }
         if (finding.sudo && !tokenRoleDefinesAllowedPolicies(effect.role)) {
-          this.#takePolicies(effect.role.namespace, step(`uses ${path} to create tokens with any policy`));
+          this.#obtainPolicies(effect.role.namespace, step(`uses ${path} to create tokens with any policy`));
         }
         this.#attach(
           effect.role.namespace,
@@ -192,10 +192,10 @@ export class AccessPathSearch {
         );
         break;
       case 'token-role':
-        this.#together('token roles', effect.namespace, { credential, trail }, escalateViaTokenRole);
+        this.#escalateInPairs('token roles', effect.namespace, { credential, trail }, escalateViaTokenRole);
         break;
       case 'new-login':
-        this.#together('logins', effect.namespace, { credential, trail }, escalateViaNewAuthMethod);
+        this.#escalateInPairs('logins', effect.namespace, { credential, trail }, escalateViaNewAuthMethod);
         break;
       case 'remount':
         this.#remount(effect.namespace, step(`moves mounts with ${path}`));
@@ -205,16 +205,16 @@ export class AccessPathSearch {
 
   #reach({ wallet, node }: WalletNodeRef, power: ShareOperation, steps: readonly PrivilegeEscalationStep[]): void {
     const key = `${wallet} ${node} ${power}`;
-    const known = this.#ways.get(key);
-    if (known === undefined || steps.length < known.steps.length) {
-      this.#ways.set(key, { node: { wallet, node }, power, steps });
+    const existing = this.#accessPaths.get(key);
+    if (existing === undefined || steps.length < existing.steps.length) {
+      this.#accessPaths.set(key, { node: { wallet, node }, power, steps });
     }
   }
 
-  #reachAll(namespace: string, powers: readonly ShareOperation[], steps: readonly PrivilegeEscalationStep[]): void {
+  #reachAll(namespace: string, operations: readonly ShareOperation[], steps: readonly PrivilegeEscalationStep[]): void {
     for (const node of this.#nodes) {
       if (!node.namespace.startsWith(namespace)) continue;
-      for (const power of powers) this.#reach(node, power, steps);
+      for (const power of operations) this.#reach(node, power, steps);
     }
   }
 
@@ -224,7 +224,7 @@ export class AccessPathSearch {
     this.#reachAll(namespace, ALL_OPERATIONS, trail);
   }
 
-  #takePolicies(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
+  #obtainPolicies(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     if (this.#policies.has(namespace)) return;
     this.#policies.add(namespace);
     for (const key of this.#evaluator.mattering(namespace)) {
@@ -247,27 +247,32 @@ export class AccessPathSearch {
   /** Handles write access to a policy, which gives full control if the policy is held or can be obtained. */
   #write(key: NamespacedPolicyName, trail: readonly PrivilegeEscalationStep[]): void {
     const namespace = getPolicyNamespace(key);
-    const taken = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
-    if (this.#world.held.has(key)) this.#becomeAdmin(namespace, trail);
-    else if (taken !== undefined) this.#becomeAdmin(namespace, [...trail, ...taken.trail]);
+    const attachable = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
+    if (this.#model.held.has(key)) this.#becomeAdmin(namespace, trail);
+    else if (attachable !== undefined) this.#becomeAdmin(namespace, [...trail, ...attachable.trail]);
     else this.#written.set(key, trail);
   }
 
-  /** Calls `meet` with every credential found so far or later. Only the first registration of a `name` counts. */
-  #meet(name: string, meet: (other: TokenWithEscalationSteps) => void): void {
+  /** Calls `tryPair` with every credential found so far or later. Only the first registration of a `name` counts. */
+  #pairWithAll(name: string, tryPair: (other: TokenWithEscalationSteps) => void): void {
     if (this.#pending.has(name)) return;
-    this.#pending.set(name, meet);
-    for (const open of [...this.#visited]) meet(open);
+    this.#pending.set(name, tryPair);
+    for (const reached of [...this.#visited]) tryPair(reached);
   }
 
   /**
-   * Pairs `maker` with every credential, and grants any policy of the namespace if a pair can escalate through `by`.
+   * Pairs `creator` with every credential, and grants any policy of the namespace if a pair can escalate through `escalation`.
    */
-  #together(what: string, namespace: string, maker: TokenWithEscalationSteps, by: typeof escalateViaTokenRole): void {
-    const meet = by(this.#world, this.#evaluator, namespace, maker);
-    this.#meet(`${what} ${namespace} ${this.#evaluator.keyOf(maker.credential)}`, (user) => {
-      const steps = this.#policies.has(namespace) ? undefined : meet(user);
-      if (steps !== undefined) this.#takePolicies(namespace, steps);
+  #escalateInPairs(
+    label: string,
+    namespace: string,
+    creator: TokenWithEscalationSteps,
+    escalation: typeof escalateViaTokenRole,
+  ): void {
+    const tryPair = escalation(this.#model, this.#evaluator, namespace, creator);
+    this.#pairWithAll(`${label} ${namespace} ${this.#evaluator.keyOf(creator.credential)}`, (user) => {
+      const steps = this.#policies.has(namespace) ? undefined : tryPair(user);
+      if (steps !== undefined) this.#obtainPolicies(namespace, steps);
     });
   }
 
@@ -275,27 +280,27 @@ export class AccessPathSearch {
     for (const one of this.#evaluator.login(role)) this.#push(one, trail);
   }
 
-  #enterMount(accessor: string, trail: readonly PrivilegeEscalationStep[]): void {
-    for (const role of this.#world.rolesAt(accessor)) this.#logIn(role, trail);
-    for (const entity of this.#world.entitiesAt(accessor)) {
+  #controlAuthMethod(accessor: string, trail: readonly PrivilegeEscalationStep[]): void {
+    for (const role of this.#model.rolesAt(accessor)) this.#logIn(role, trail);
+    for (const entity of this.#model.entitiesAt(accessor)) {
       for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
     }
   }
 
-  #takeIdentity(
+  #assumeIdentity(
     effect: SensitiveEndpointEffect & { readonly kind: 'entities' | 'groups' },
     trail: readonly PrivilegeEscalationStep[],
   ): void {
     if (effect.kind === 'entities') {
-      for (const entity of this.#world.entities()) {
+      for (const entity of this.#model.entities()) {
         if (entity.namespace !== effect.namespace) continue;
         for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
       }
       return;
     }
-    for (const { group, namespace } of this.#world.groups) {
+    for (const { group, namespace } of this.#model.groups) {
       if (namespace !== effect.namespace || (effect.group !== undefined && effect.group !== group.id)) continue;
-      this.#push({ namespace, token: [], identity: this.#world.groupPolicies(group.id), group: group.id }, trail);
+      this.#push({ namespace, token: [], identity: this.#model.groupPolicies(group.id), group: group.id }, trail);
     }
   }
 
@@ -303,13 +308,13 @@ export class AccessPathSearch {
    * Adds a child token for each single policy, which escapes the other policies' deny rules. With sudo, adds any
    * policy.
    */
-  #makeChildren(
+  #createChildTokens(
     { namespace, orphan }: { readonly namespace: string; readonly orphan: boolean },
     { sudo }: EffectivePermission,
     credential: SimulatedVaultToken,
     trail: readonly PrivilegeEscalationStep[],
   ): void {
-    if (sudo) this.#takePolicies(namespace, trail);
+    if (sudo) this.#obtainPolicies(namespace, trail);
     if (namespace !== credential.namespace) return;
     // An orphan has no entity, so the denies of its creator's entity and groups do not apply to it.
     const { role: _, ...child } = credential;
@@ -322,13 +327,13 @@ export class AccessPathSearch {
    */
   #remount(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     this.#reachAll(namespace, ['destroy'], trail);
-    this.#meet(`remount ${namespace}`, (reader) => {
+    this.#pairWithAll(`remount ${namespace}`, (reader) => {
       const rules = this.#evaluator.rulesOf(reader.credential);
       for (const node of this.#nodes) {
         if (!node.namespace.startsWith(namespace)) continue;
         for (const { power, rule } of findRulesUnderAnyMount(rules, ['data', node.wallet, 'envelopes'])) {
           const last = { text: `${OPERATION_VERBS[power]} ${rule.namespace}${rule.path}`, rule };
-          this.#reach(node, power, [...joinEscalationSteps(trail, reader.trail), last]);
+          this.#reach(node, power, [...mergeEscalationChains(trail, reader.trail), last]);
         }
       }
     });
@@ -338,56 +343,59 @@ export class AccessPathSearch {
 const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
 
 /**
- * Checks whether `maker` can write a token role from which another credential can create a token. The returned function
+ * Checks whether `creator` can write a token role from which another credential can create a token. The returned function
  * gives the steps to any policy of the namespace, or undefined if the pair cannot escalate.
  */
 function escalateViaTokenRole(
-  _world: ClusterAccessModel,
+  _model: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: TokenWithEscalationSteps,
+  creator: TokenWithEscalationSteps,
 ): (user: TokenWithEscalationSteps) => readonly PrivilegeEscalationStep[] | undefined {
   const [roles, create] = [`${namespace}auth/token/roles/`, `${namespace}auth/token/create/`];
-  const own = evaluator.names(maker.credential, parseApiPathPattern(`${roles}{}`));
+  const creatorNames = evaluator.names(creator.credential, parseApiPathPattern(`${roles}{}`));
   return (user) => {
-    for (const name of new Set([...own, ...evaluator.names(user.credential, parseApiPathPattern(`${create}{}`))])) {
-      const used = evaluator.allows(user.credential, create + name, WRITE_BITS);
-      const made = used && evaluator.allows(maker.credential, roles + name, WRITE_BITS);
-      if (used === undefined || made === undefined) continue;
+    for (const name of new Set([
+      ...creatorNames,
+      ...evaluator.names(user.credential, parseApiPathPattern(`${create}{}`)),
+    ])) {
+      const userAccess = evaluator.allows(user.credential, create + name, WRITE_BITS);
+      const creatorRule = userAccess && evaluator.allows(creator.credential, roles + name, WRITE_BITS);
+      if (userAccess === undefined || creatorRule === undefined) continue;
       const text = `writes ${formatPlaceholderPath(roles + name)}`;
-      const last = { text: `creates tokens with ${formatPlaceholderPath(create + name)}`, rule: used };
-      return [...joinEscalationSteps([...maker.trail, { text, rule: made }], user.trail), last];
+      const last = { text: `creates tokens with ${formatPlaceholderPath(create + name)}`, rule: userAccess };
+      return [...mergeEscalationChains([...creator.trail, { text, rule: creatorRule }], user.trail), last];
     }
     return undefined;
   };
 }
 
-/** Checks whether `maker` can enable an auth method in which another credential can write a role with any policies. */
+/** Checks whether `creator` can enable an auth method in which another credential can write a role with any policies. */
 function escalateViaNewAuthMethod(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: TokenWithEscalationSteps,
+  creator: TokenWithEscalationSteps,
 ): (user: TokenWithEscalationSteps) => readonly PrivilegeEscalationStep[] | undefined {
   const mounts = `${namespace}sys/auth/`;
   // An auth method that can be disabled can be replaced by one of another type.
-  const there = (world.namespace(namespace)?.auth ?? []).filter(
+  const fixedMounts = (model.namespace(namespace)?.auth ?? []).filter(
     ({ path, type }) =>
       type === 'token' ||
-      evaluator.allows(maker.credential, mounts + path.slice(0, -1), CAPABILITY_BITS.delete, true) === undefined,
+      evaluator.allows(creator.credential, mounts + path.slice(0, -1), CAPABILITY_BITS.delete, true) === undefined,
   );
-  const own = evaluator.names(maker.credential, parseApiPathPattern(`${mounts}{...}`));
+  const creatorNames = evaluator.names(creator.credential, parseApiPathPattern(`${mounts}{...}`));
   return (user) => {
-    const below = evaluator
+    const candidateMounts = evaluator
       .names(user.credential, parseApiPathPattern(`${namespace}auth/{...}`))
       .flatMap(listPathPrefixes);
-    for (const mount of new Set([...own, ...below])) {
-      if (there.some(({ path }) => `${mount}/`.startsWith(path))) continue;
-      const made = evaluator.allows(maker.credential, mounts + mount, WRITE_BITS, true);
-      const used = made && findRoleWriteStep(evaluator, user.credential, `${namespace}auth/${mount}`);
-      if (made === undefined || used === undefined) continue;
+    for (const mount of new Set([...creatorNames, ...candidateMounts])) {
+      if (fixedMounts.some(({ path }) => `${mount}/`.startsWith(path))) continue;
+      const creatorRule = evaluator.allows(creator.credential, mounts + mount, WRITE_BITS, true);
+      const userAccess = creatorRule && findRoleWriteStep(evaluator, user.credential, `${namespace}auth/${mount}`);
+      if (creatorRule === undefined || userAccess === undefined) continue;
       const text = `enables an auth method with ${formatPlaceholderPath(mounts + mount)}`;
-      return [...joinEscalationSteps([...maker.trail, { text, rule: made }], user.trail), used];
+      return [...mergeEscalationChains([...creator.trail, { text, rule: creatorRule }], user.trail), userAccess];
     }
     return undefined;
   };
@@ -417,25 +425,25 @@ function listPathPrefixes(path: string): readonly string[] {
 /** Top-level paths at which no secrets engine can be mounted. */
 const RESERVED_MOUNTS = new Set(['sys', 'auth', 'identity', 'cubbyhole']);
 
-/** Finds rules that allow reading or overwriting a path that ends in `end`, under any mount. */
+/** Finds rules that allow reading or overwriting a path that ends in `suffix`, under any mount. */
 function findRulesUnderAnyMount(
   rules: readonly NamespacedPolicyRule[],
-  end: readonly string[],
+  suffix: readonly string[],
 ): readonly { readonly power: 'read' | 'overwrite'; readonly rule: NamespacedPolicyRule }[] {
-  const by = (bits: number): NamespacedPolicyRule | undefined =>
-    rules.find((one) => (one.bits & bits) !== 0 && ruleMatchesSuffix(one, end));
-  const [read, overwrite] = [by(CAPABILITY_BITS.read), by(CAPABILITY_BITS.update | CAPABILITY_BITS.patch)];
+  const findRule = (bits: number): NamespacedPolicyRule | undefined =>
+    rules.find((one) => (one.bits & bits) !== 0 && ruleMatchesSuffix(one, suffix));
+  const [read, overwrite] = [findRule(CAPABILITY_BITS.read), findRule(CAPABILITY_BITS.update | CAPABILITY_BITS.patch)];
   return [
     ...(read === undefined ? [] : [{ power: 'read', rule: read } as const]),
     ...(overwrite === undefined ? [] : [{ power: 'overwrite', rule: overwrite } as const]),
   ];
 }
 
-function ruleMatchesSuffix(rule: NamespacedPolicyRule, end: readonly string[]): boolean {
+function ruleMatchesSuffix(rule: NamespacedPolicyRule, suffix: readonly string[]): boolean {
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return false;
   const parts = rule.path.replace(/\*$/, '').split('/');
   if (RESERVED_MOUNTS.has(parts[0] ?? '')) return false;
   if (rule.path.endsWith('*')) return true;
-  const last = parts.slice(-end.length);
-  return parts.length > end.length && last.every((part, index) => part === '+' || part === end[index]);
+  const last = parts.slice(-suffix.length);
+  return parts.length > suffix.length && last.every((part, index) => part === '+' || part === suffix[index]);
 }

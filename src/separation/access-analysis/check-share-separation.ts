@@ -8,7 +8,7 @@ import { findCrossClusterCaTrust, findPolicyExportGaps } from './policy-export-c
 import type {
   ShareSeparationBreach,
   SuggestedFix,
-  ShareSeparationCoverageGap,
+  SeparationProofGap,
   ShareSeparationReportNote,
   ShareSeparationProof,
   AccessMatrixRow,
@@ -19,12 +19,12 @@ import { listPrincipals, listSudoPaths } from './principals.ts';
 import { AccessPathSearch, type ShareAccessPath } from './access-path-search.ts';
 import { indexWhoCanEditPolicies } from './deny-policy-removal/who-can-edit-policies.ts';
 import { listSensitiveEndpoints } from './sensitive-endpoints.ts';
-import { identifyEntity, identifyPerson } from './identity-matching.ts';
+import { buildEntityProfile, identifyPerson } from './identity-matching.ts';
 import { ClusterAccessModel } from './cluster-model.ts';
 
 export interface ShareSeparationProofOptions {
   /** Called for every capability query on a set of policies, so that the server's ACL engine can cross-check it. */
-  readonly onProbe?: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
+  readonly onProbe?: (model: ClusterAccessModel, probe: CapabilityProbe) => void;
   /** Runs the proof as if this fix had been applied. */
   readonly after?: SuggestedFix;
 }
@@ -45,24 +45,24 @@ export function proveShareSeparation(
     });
   }
   const { after } = options;
-  const worlds = buildClusterModels(exports, after);
-  const doubts: ShareSeparationCoverageGap[] = [...findPolicyExportGaps(topology, worlds)];
+  const models = buildClusterModels(exports, after);
+  const doubts: SeparationProofGap[] = [...findPolicyExportGaps(topology, models)];
   const notes: ShareSeparationReportNote[] = [];
-  const all: PrincipalAccess[] = [];
-  for (const [cluster, world] of worlds) {
+  const accesses: PrincipalAccess[] = [];
+  for (const [cluster, model] of models) {
     const { onProbe } = options;
     const evaluator = new PolicyEvaluator(
-      world,
-      listSensitiveEndpoints(world, topology),
+      model,
+      listSensitiveEndpoints(model, topology),
       onProbe === undefined
         ? undefined
         : (probe) => {
-            onProbe(world, probe);
+            onProbe(model, probe);
           },
     );
     // Many principals have equivalent credentials: search once for each distinct set.
-    const followed = new Map<string, readonly ShareAccessPath[]>();
-    const principals = listPrincipals(world, evaluator, topology).filter(
+    const pathsByKey = new Map<string, readonly ShareAccessPath[]>();
+    const principals = listPrincipals(model, evaluator, topology).filter(
       ({ name }) => after?.cluster !== cluster || after.principal !== name,
     );
     const findEditors = indexWhoCanEditPolicies(principals, evaluator);
@@ -72,35 +72,35 @@ export function proveShareSeparation(
       const key = [credentials.map((one) => evaluator.searchKey(one)), editors.map((one) => evaluator.keyOf(one))]
         .map((keys) => keys.sort().join('|'))
         .join('\n');
-      const ways = followed.get(key) ?? new AccessPathSearch(world, evaluator, topology).from(credentials, editors);
-      followed.set(key, ways);
-      all.push({ principal, ways });
+      const ways = pathsByKey.get(key) ?? new AccessPathSearch(model, evaluator, topology).from(credentials, editors);
+      pathsByKey.set(key, ways);
+      accesses.push({ principal, ways });
     }
     notes.push(
       ...notePrivilegedPrincipals(
-        world,
-        all.filter((one) => one.principal.cluster === cluster),
+        model,
+        accesses.filter((one) => one.principal.cluster === cluster),
       ),
     );
   }
-  doubts.push(...findCrossClusterCaTrust(all, worlds));
-  const known = [...worlds.values()].flatMap((world) =>
-    world.entities().map((entity) => identifyEntity(world, entity)),
+  doubts.push(...findCrossClusterCaTrust(accesses, models));
+  const entityProfiles = [...models.values()].flatMap((model) =>
+    model.entities().map((entity) => buildEntityProfile(model, entity)),
   );
-  const people = new PrincipalsByPerson(all, [...known, ...(topology.people ?? []).map(identifyPerson)]);
-  const judged = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
-  if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
-  const found = judged.flatMap(({ breaches: some }) => some);
-  const custody = checkCustodianSeparation(topology, worlds, people.each(), known);
-  doubts.push(...findUnverifiedRosters(topology, worlds));
+  const people = new PrincipalsByPerson(accesses, [...entityProfiles, ...(topology.people ?? []).map(identifyPerson)]);
+  const evaluations = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
+  if (evaluations.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
+  const thresholdBreaches = evaluations.flatMap(({ breaches: walletBreaches }) => walletBreaches);
+  const custody = checkCustodianSeparation(topology, models, people.each(), entityProfiles);
+  doubts.push(...findUnverifiedRosters(topology, models));
   notes.push(...custody.notes);
   const breaches = [
-    ...findSharedClusterBreaches(topology, worlds, notes),
-    ...found.map(({ breach }) => breach),
+    ...findSharedClusterBreaches(topology, models, notes),
+    ...thresholdBreaches.map(({ breach }) => breach),
     ...custody.breaches,
   ];
-  const accused = new Set(found.flatMap(({ person: { parts } }) => parts));
-  notes.push(...topology.wallets.flatMap((wallet) => noteAssumedDistinctPeople(wallet, people, accused)));
+  const breachingPrincipals = new Set(thresholdBreaches.flatMap(({ person: { parts } }) => parts));
+  notes.push(...topology.wallets.flatMap((wallet) => noteAssumedDistinctPeople(wallet, people, breachingPrincipals)));
   for (const { name, threshold, nodes } of topology.wallets) {
     if (threshold < nodes.length) continue;
     notes.push({
@@ -115,11 +115,11 @@ export function proveShareSeparation(
     rows: buildAccessMatrix(
       topology,
       people,
-      found.map(({ person }) => person),
+      thresholdBreaches.map(({ person }) => person),
     ),
     custodians: custody.custodians,
     smallestSets: custody.smallestSets,
-    principals: all.length,
+    principals: accesses.length,
   };
 }
 
@@ -129,24 +129,28 @@ export function proveShareSeparation(
 function noteAssumedDistinctPeople(
   { name, threshold }: WalletShareLayout,
   people: PrincipalsByPerson,
-  accused: ReadonlySet<PrincipalAccess>,
+  breachingPrincipals: ReadonlySet<PrincipalAccess>,
 ): readonly ShareSeparationReportNote[] {
   const readers = people.each().flatMap(({ name: who, parts }) => {
-    const own = parts.filter(({ principal: { whom } }) => whom.names !== undefined && whom.kinds.includes('person'));
-    const ways = own.flatMap((part) => part.ways).filter(({ node, power }) => node.wallet === name && power === 'read');
-    if (ways.length === 0 || parts.some((part) => accused.has(part))) return [];
+    const personLogins = parts.filter(
+      ({ principal: { whom } }) => whom.names !== undefined && whom.kinds.includes('person'),
+    );
+    const ways = personLogins
+      .flatMap((part) => part.ways)
+      .filter(({ node, power }) => node.wallet === name && power === 'read');
+    if (ways.length === 0 || parts.some((part) => breachingPrincipals.has(part))) return [];
     return [{ who, nodes: ways.map(({ node }) => node.node) }];
   });
   if (new Set(readers.flatMap(({ nodes }) => nodes)).size < threshold) return [];
   const names = readers.slice(0, MAX_LISTED_READERS).map(({ who }) => who);
-  const more = readers.length > MAX_LISTED_READERS ? ` and ${readers.length - MAX_LISTED_READERS} more` : '';
-  const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If several of these names belong to one person, list them together under "people:" in quorate.yaml`;
+  const overflow = readers.length > MAX_LISTED_READERS ? ` and ${readers.length - MAX_LISTED_READERS} more` : '';
+  const what = `${names.join(', ')}${overflow} are assumed to be different people, because their names differ. If several of these names belong to one person, list them together under "people:" in quorate.yaml`;
   return [{ code: 'names-differ', what }];
 }
 
 const MAX_LISTED_READERS = 20;
 
-const TOO_MANY_COMBINATIONS: ShareSeparationCoverageGap = {
+const TOO_MANY_COMBINATIONS: SeparationProofGap = {
   code: 'logins-uncertain',
   cluster: '',
   what: 'cannot check all combinations of identities: too many roles and users could belong to the same person',
@@ -157,26 +161,26 @@ function buildClusterModels(
   exports: readonly ClusterPolicyExport[],
   after?: SuggestedFix,
 ): ReadonlyMap<string, ClusterAccessModel> {
-  const worlds = new Map<string, ClusterAccessModel>();
+  const models = new Map<string, ClusterAccessModel>();
   for (const one of exports) {
-    if (worlds.has(one.cluster)) {
+    if (models.has(one.cluster)) {
       throw new QuorateError('usage', `there are two policy exports of ${one.cluster}`, {
         hint: 'Specify only the latest policy export of each cluster.',
       });
     }
-    worlds.set(one.cluster, new ClusterAccessModel(one, after?.cluster === one.cluster ? after.rule : undefined));
+    models.set(one.cluster, new ClusterAccessModel(one, after?.cluster === one.cluster ? after.rule : undefined));
   }
-  return worlds;
+  return models;
 }
 
 function notePrivilegedPrincipals(
-  world: ClusterAccessModel,
-  all: readonly PrincipalAccess[],
+  model: ClusterAccessModel,
+  accesses: readonly PrincipalAccess[],
 ): readonly ShareSeparationReportNote[] {
-  const { cluster } = world.export;
-  return all.flatMap(({ principal }): readonly ShareSeparationReportNote[] => {
+  const { cluster } = model.export;
+  return accesses.flatMap(({ principal }): readonly ShareSeparationReportNote[] => {
     if (principal.kind === 'root') return [{ code: 'root-token', cluster, what: principal.name }];
-    const paths = listSudoPaths(world, principal);
+    const paths = listSudoPaths(model, principal);
     if (paths.length === 0) return [];
     return [{ code: 'sudo', cluster, what: `${principal.name}: ${[...new Set(paths)].join(', ')}` }];
   });
@@ -188,11 +192,11 @@ function notePrivilegedPrincipals(
  */
 function findSharedClusterBreaches(
   { wallets }: WalletTopology,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  models: ReadonlyMap<string, ClusterAccessModel>,
   notes: ShareSeparationReportNote[],
 ): readonly ShareSeparationBreach[] {
   return wallets.flatMap(({ name: wallet, nodes, acceptSharedRoot }) => {
-    const groups = Map.groupBy(nodes, ({ cluster }) => worlds.get(cluster)?.export.clusterId ?? cluster);
+    const groups = Map.groupBy(nodes, ({ cluster }) => models.get(cluster)?.export.clusterId ?? cluster);
     return [...groups.values()].flatMap((shared): readonly ShareSeparationBreach[] => {
       const [first] = shared;
       if (first === undefined || shared.length < 2) return [];
@@ -212,11 +216,11 @@ function findSharedClusterBreaches(
 function buildAccessMatrix(
   { wallets }: WalletTopology,
   people: PrincipalsByPerson,
-  guilty: readonly PersonWithPrincipals[],
+  breachingPeople: readonly PersonWithPrincipals[],
 ): readonly AccessMatrixRow[] {
-  const shown = new Map(guilty.map((person) => [person.name, person]));
-  const accused = new Set(guilty.flatMap(({ parts }) => parts));
-  const others = people.each().filter(({ parts }) => !parts.every((part) => accused.has(part)));
+  const shown = new Map(breachingPeople.map((person) => [person.name, person]));
+  const breachingPrincipals = new Set(breachingPeople.flatMap(({ parts }) => parts));
+  const others = people.each().filter(({ parts }) => !parts.every((part) => breachingPrincipals.has(part)));
   const rows = [
     ...[...shown.values()].map((person) => buildAccessMatrixRow(wallets, person, true)),
     ...others.map((person) => buildAccessMatrixRow(wallets, person, false)),

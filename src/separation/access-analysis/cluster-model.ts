@@ -76,23 +76,23 @@ export class ClusterAccessModel {
   /** Policies that differ from the export because a fix is being simulated. */
   readonly changed = new Set<NamespacedPolicyName>();
 
-  /** @param without the `buildPolicyRuleId` of a rule to omit. */
-  constructor(exported: ClusterPolicyExport, without?: string) {
+  /** @param omittedRuleId the `buildPolicyRuleId` of a rule to omit. */
+  constructor(exported: ClusterPolicyExport, omittedRuleId?: string) {
     this.export = exported;
     const { namespaces } = exported;
     for (const one of namespaces) {
       if (one.id !== '') this.#namespacesById.set(one.id, one.path);
       for (const mount of one.auth) this.#mounts.set(mount.accessor, mount);
-      this.#readPolicies(one, Date.parse(exported.to), without);
+      this.#readPolicies(one, Date.parse(exported.to), omittedRuleId);
     }
     this.roles = namespaces.flatMap(listNamespacedRoles);
     this.#rolesAt = Map.groupBy(this.roles, ({ accessor }) => accessor);
-    const open = this.roles.filter((role) => getRoleEntityAliasName(role) === undefined && role.kind !== 'token');
-    this.#openRolesAt = Map.groupBy(open, ({ accessor }) => accessor);
+    const openRoles = this.roles.filter((role) => getRoleEntityAliasName(role) === undefined && role.kind !== 'token');
+    this.#openRolesAt = Map.groupBy(openRoles, ({ accessor }) => accessor);
     this.groups = namespaces.flatMap((one) => one.groups.map((group) => ({ group, namespace: one.path })));
-    for (const placed of this.groups) {
-      this.#groupsById.set(placed.group.id, placed);
-      for (const member of placed.group.groups) append(this.#parents, member, placed.group.id);
+    for (const namespacedGroup of this.groups) {
+      this.#groupsById.set(namespacedGroup.group.id, namespacedGroup);
+      for (const member of namespacedGroup.group.groups) append(this.#parents, member, namespacedGroup.group.id);
     }
     this.#readEntities(namespaces);
     this.#collectHeld();
@@ -145,7 +145,9 @@ export class ClusterAccessModel {
 
   /** Returns the policies of a group's members: the group's own and those of its ancestors. */
   groupPolicies(id: string): readonly NamespacedPolicyName[] {
-    return this.#upwards([id]).flatMap(({ group, namespace }) => buildNamespacedPolicyNames(namespace, group.policies));
+    return this.#withAncestors([id]).flatMap(({ group, namespace }) =>
+      buildNamespacedPolicyNames(namespace, group.policies),
+    );
   }
 
   directGroups(entityId: string): ClusterAccessModel['groups'] {
@@ -156,14 +158,15 @@ export class ClusterAccessModel {
     return (this.#parents.get(groupId) ?? []).flatMap((id) => this.#groupsById.get(id) ?? []);
   }
 
-  #readPolicies({ path, policies }: ExportedNamespace, now: number, without: string | undefined): void {
+  #readPolicies({ path, policies }: ExportedNamespace, now: number, omittedRuleId: string | undefined): void {
     for (const { name, text, slashes, wildcards } of policies) {
       const key = buildNamespacedPolicyName(path, name);
       try {
         const all = parseAclPolicy(text, name)
           .filter(({ expires }) => expires === undefined || expires > now)
           .map((rule): NamespacedPolicyRule => ({ ...rule, policy: name, namespace: path, written: rule.path }));
-        const rules = without === undefined ? all : all.filter((rule) => buildPolicyRuleId(rule) !== without);
+        const rules =
+          omittedRuleId === undefined ? all : all.filter((rule) => buildPolicyRuleId(rule) !== omittedRuleId);
         if (rules.length < all.length) this.changed.add(key);
         this.policies.set(key, { key, allow: { slashes, wildcards }, rules });
       } catch (error) {
@@ -177,7 +180,7 @@ export class ClusterAccessModel {
     for (const { group } of this.groups) for (const id of group.entities) append(this.#memberships, id, group.id);
     for (const { path, entities } of namespaces) {
       for (const entity of entities) {
-        const groups = this.#upwards(this.#memberships.get(entity.id) ?? []);
+        const groups = this.#withAncestors(this.#memberships.get(entity.id) ?? []);
         const policies = [
           ...buildNamespacedPolicyNames(path, entity.policies),
           ...groups.flatMap(({ group, namespace }) => buildNamespacedPolicyNames(namespace, group.policies)),
@@ -186,18 +189,18 @@ export class ClusterAccessModel {
           ...entity,
           groups: groups.map(({ group, namespace }) => ({ ...group, namespace })),
         };
-        const known = { entity, namespace: path, policies: [...new Set(policies)].sort(), template };
-        for (const id of [entity.id, ...entity.merged]) this.#entities.set(id, known);
+        const resolved = { entity, namespace: path, policies: [...new Set(policies)].sort(), template };
+        for (const id of [entity.id, ...entity.merged]) this.#entities.set(id, resolved);
         for (const { mountAccessor, name } of entity.aliases) {
-          append(this.#byAccessor, mountAccessor, known);
-          append(this.#byAlias, `${mountAccessor} ${name.toLowerCase()}`, known);
+          append(this.#byAccessor, mountAccessor, resolved);
+          append(this.#byAlias, `${mountAccessor} ${name.toLowerCase()}`, resolved);
         }
       }
     }
   }
 
   /** Returns these groups and all their ancestors. */
-  #upwards(ids: readonly string[]): readonly { readonly group: ExportedGroup; readonly namespace: string }[] {
+  #withAncestors(ids: readonly string[]): readonly { readonly group: ExportedGroup; readonly namespace: string }[] {
     const all = new Set(ids);
     for (const id of all) for (const parent of this.#parents.get(id) ?? []) all.add(parent);
     return [...all].flatMap((id) => this.#groupsById.get(id) ?? []);
@@ -238,9 +241,9 @@ function listNamespacedRoles({ path, auth, roles }: ExportedNamespace): readonly
 }
 
 function append<V>(map: Map<string, V[]>, key: string, value: V): void {
-  const there = map.get(key);
-  if (there === undefined) map.set(key, [value]);
-  else there.push(value);
+  const existing = map.get(key);
+  if (existing === undefined) map.set(key, [value]);
+  else existing.push(value);
 }
 
 /** A simulated token, with its token policies and its identity policies. */

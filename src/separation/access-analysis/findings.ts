@@ -71,7 +71,7 @@ export interface ShareSeparationBreach {
   readonly changes?: readonly SuggestedFix[];
 }
 
-export interface ShareSeparationCoverageGap {
+export interface SeparationProofGap {
   readonly code: UnverifiedCode;
   readonly cluster: string;
   readonly what: string;
@@ -115,7 +115,7 @@ export interface SmallestColludingSet {
 
 export interface ShareSeparationProof {
   readonly breaches: readonly ShareSeparationBreach[];
-  readonly doubts: readonly ShareSeparationCoverageGap[];
+  readonly doubts: readonly SeparationProofGap[];
   readonly notes: readonly ShareSeparationReportNote[];
   readonly rows: readonly AccessMatrixRow[];
   readonly custodians: readonly ReportedQuorum[];
@@ -132,11 +132,11 @@ export function groupSimilarBreaches(
   breaches: readonly ShareSeparationBreach[],
 ): readonly { readonly breach: ShareSeparationBreach; readonly others?: string }[] {
   const groups = Map.groupBy(breaches, ({ code, wallet, mend }) => JSON.stringify([code, wallet, mend]));
-  return [...groups.values()].flatMap(([breach, ...more]) => {
+  return [...groups.values()].flatMap(([breach, ...similar]) => {
     if (breach === undefined) return [];
-    if (more.length === 0) return [{ breach }];
-    const names = more.slice(0, MAX_LISTED_NAMES).map(({ who }) => who);
-    const left = more.length - names.length;
-    return [{ breach, others: `${names.join('; ')}${left > 0 ? `; and ${left} more` : ''}` }];
+    if (similar.length === 0) return [{ breach }];
+    const names = similar.slice(0, MAX_LISTED_NAMES).map(({ who }) => who);
+    const omitted = similar.length - names.length;
+    return [{ breach, others: `${names.join('; ')}${omitted > 0 ? `; and ${omitted} more` : ''}` }];
   });
 }

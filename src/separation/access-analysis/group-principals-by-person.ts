@@ -37,7 +37,7 @@ export class PrincipalsByPerson {
   readonly #logins: readonly OwnedPrincipal[];
   readonly #owners = new Map<PrincipalAccess, unknown>();
   /** The distinct owners of each principal name. */
-  readonly #often = new Map<string, Set<unknown>>();
+  readonly #ownersByName = new Map<string, Set<unknown>>();
 
   /** @param known identities known by several names, including names that reach no share. */
   constructor(all: readonly PrincipalAccess[], known: readonly IdentityProfile[]) {
@@ -47,9 +47,9 @@ export class PrincipalsByPerson {
     for (const { principal } of reaching) {
       const owner = findOwner(principal.whom, names);
       if (owner === undefined) continue;
-      const there = kinds.get(owner) ?? new Set();
-      for (const kind of principal.whom.kinds) there.add(kind);
-      kinds.set(owner, there);
+      const ownerKinds = kinds.get(owner) ?? new Set();
+      for (const kind of principal.whom.kinds) ownerKinds.add(kind);
+      kinds.set(owner, ownerKinds);
     }
     this.#logins = reaching.map((part): OwnedPrincipal => {
       const { whom } = part.principal;
@@ -63,7 +63,7 @@ export class PrincipalsByPerson {
     for (const { part, owner } of this.#logins) {
       const { name } = part.principal;
       this.#owners.set(part, owner ?? part);
-      this.#often.set(name, (this.#often.get(name) ?? new Set()).add(owner ?? part));
+      this.#ownersByName.set(name, (this.#ownersByName.get(name) ?? new Set()).add(owner ?? part));
     }
   }
 
@@ -72,42 +72,50 @@ export class PrincipalsByPerson {
     const byOwner = Map.groupBy(this.#logins, ({ owner }) => owner);
     const others = byOwner.get(undefined) ?? [];
     byOwner.delete(undefined);
-    return [...byOwner.values(), ...others.map((one) => [one])].map((logins) => this.#personOf(listAccesses(logins)));
+    return [...byOwner.values(), ...others.map((one) => [one])].map((logins) =>
+      this.#buildPerson(listAccesses(logins)),
+    );
   }
 
   /**
-   * Returns the sets of principals that may have one owner and satisfy `enough`: an owner's own principals if they
+   * Returns the sets of principals that may have one owner and satisfy `isSufficient`: an owner's own principals if they
    * suffice, otherwise extended by compatible ones without a single owner. If the latter suffice alone, no owner is
    * named.
-   * @param enough must be monotonic: adding principals never makes it false.
+   * @param isSufficient must be monotonic: adding principals never makes it false.
    */
-  reaching(enough: IsSufficient): { readonly persons: readonly PersonWithPrincipals[]; readonly isWhole: boolean } {
-    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (some) => enough(listAccesses(some)));
+  reaching(isSufficient: IsSufficient): {
+    readonly persons: readonly PersonWithPrincipals[];
+    readonly isWhole: boolean;
+  } {
+    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (subset) => isSufficient(listAccesses(subset)));
     const numbers = new Map(this.#logins.map(({ part }, number) => [part, number]));
     const found = new Map<string, PersonWithPrincipals>();
     for (const set of sets) {
       const owned = listAccesses(set.filter(({ owner }) => owner !== undefined));
-      const open = listAccesses(set.filter(({ owner }) => owner === undefined));
-      const some = enough(owned) ? owned : minimisePrincipals(enough(open) ? open : [...owned, ...open], enough);
-      const parts = [...owned, ...open].filter((part) => some.includes(part));
+      const unowned = listAccesses(set.filter(({ owner }) => owner === undefined));
+      const subset = isSufficient(owned)
+        ? owned
+        : minimisePrincipals(isSufficient(unowned) ? unowned : [...owned, ...unowned], isSufficient);
+      const parts = [...owned, ...unowned].filter((part) => subset.includes(part));
       const key = parts.map((part) => numbers.get(part)).join();
-      if (!found.has(key)) found.set(key, this.#personOf(parts));
+      if (!found.has(key)) found.set(key, this.#buildPerson(parts));
     }
     return { persons: [...found.values()], isWhole };
   }
 
-  #personOf(parts: readonly PrincipalAccess[]): PersonWithPrincipals {
+  #buildPerson(parts: readonly PrincipalAccess[]): PersonWithPrincipals {
     // A token is identified only by a number, so prefer the name of another of the owner's principals.
     const isToken = ({ principal: { kind } }: PrincipalAccess): boolean => kind === 'token';
-    const known = [...parts.filter((part) => !isToken(part)), ...parts.filter(isToken)];
-    const names = [...new Set(known.map(({ principal }) => principal.name))];
+    const ordered = [...parts.filter((part) => !isToken(part)), ...parts.filter(isToken)];
+    const names = [...new Set(ordered.map(({ principal }) => principal.name))];
     const [one = ''] = names;
     // Add the cluster to distinguish principals that have the same name but are not known to have the same owner.
-    const where = (this.#often.get(one)?.size ?? 0) > 1 ? ` on ${known[0]?.principal.cluster ?? ''}` : '';
+    const clusterSuffix =
+      (this.#ownersByName.get(one)?.size ?? 0) > 1 ? ` on ${ordered[0]?.principal.cluster ?? ''}` : '';
     // Count the other names of a single owner, but list the names of principals that are merely compatible.
-    const isOne = new Set(parts.map((part) => this.#owners.get(part))).size === 1;
-    const others = isOne ? ` +${names.length - 1}` : ` and ${names.slice(1).join(' and ')}`;
-    return { name: `${one}${where}${names.length > 1 ? others : ''}`, parts };
+    const hasSingleOwner = new Set(parts.map((part) => this.#owners.get(part))).size === 1;
+    const others = hasSingleOwner ? ` +${names.length - 1}` : ` and ${names.slice(1).join(' and ')}`;
+    return { name: `${one}${clusterSuffix}${names.length > 1 ? others : ''}`, parts };
   }
 }
 
@@ -117,19 +125,19 @@ function listAccesses(logins: readonly OwnedPrincipal[]): readonly PrincipalAcce
   return logins.map(({ part }) => part);
 }
 
-/** Returns a minimal subset that satisfies `enough`, preferring earlier principals. */
-function minimisePrincipals(parts: readonly PrincipalAccess[], enough: IsSufficient): readonly PrincipalAccess[] {
+/** Returns a minimal subset that satisfies `isSufficient`, preferring earlier principals. */
+function minimisePrincipals(parts: readonly PrincipalAccess[], isSufficient: IsSufficient): readonly PrincipalAccess[] {
   const needed: PrincipalAccess[] = [];
-  let left = parts;
-  while (left.length > 0 && !enough(needed)) {
-    let [low, high] = [1, left.length];
+  let remaining = parts;
+  while (remaining.length > 0 && !isSufficient(needed)) {
+    let [low, high] = [1, remaining.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (enough([...needed, ...left.slice(0, middle)])) high = middle;
+      if (isSufficient([...needed, ...remaining.slice(0, middle)])) high = middle;
       else low = middle + 1;
     }
-    needed.push(...left.slice(low - 1, low));
-    left = left.slice(0, low - 1);
+    needed.push(...remaining.slice(low - 1, low));
+    remaining = remaining.slice(0, low - 1);
   }
   return needed;
 }
@@ -137,20 +145,20 @@ function minimisePrincipals(parts: readonly PrincipalAccess[], enough: IsSuffici
 /** Groups the names that belong to one person. `alice` and `alice@example.com` are joined if both occur. */
 export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): NamesGroupedByPerson {
   const names = new NamesGroupedByPerson();
-  for (const { names: own, oneOf } of all) {
-    names.join(own ?? []);
+  for (const { names: ownNames, oneOf } of all) {
+    names.join(ownNames ?? []);
     for (const name of oneOf ?? []) if (!name.includes('*')) names.join([name]);
   }
-  const known = new Set(names.all());
-  for (const name of known) {
+  const knownNames = new Set(names.all());
+  for (const name of knownNames) {
     const [user = '', domain] = name.split('@');
-    if (domain !== undefined && user.startsWith('person ') && known.has(user)) names.join([user, name]);
+    if (domain !== undefined && user.startsWith('person ') && knownNames.has(user)) names.join([user, name]);
   }
   return names;
 }
 
-function findOwner({ names: own }: IdentityProfile, names: NamesGroupedByPerson): string | undefined {
-  const [first] = own ?? [];
+function findOwner({ names: ownNames }: IdentityProfile, names: NamesGroupedByPerson): string | undefined {
+  const [first] = ownNames ?? [];
   return first === undefined ? undefined : names.of(first);
 }
 
@@ -159,18 +167,18 @@ function listPossibleOwners(
   { oneOf = [], isCalledOtherwise }: IdentityProfile,
   names: NamesGroupedByPerson,
 ): readonly string[] {
-  const found = oneOf.flatMap((pattern) => {
+  const owners = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');
-    const fits = (name: string): boolean =>
+    const matches = (name: string): boolean =>
       globCovers(pattern, name) || (!name.includes('@') && globCovers(user, name));
     return [
       ...names
         .all()
-        .filter(fits)
+        .filter(matches)
         .map((name) => names.of(name)),
       UNKNOWN_OWNER,
     ];
   });
-  return [...new Set([...found, ...(isCalledOtherwise === true ? [UNKNOWN_OWNER] : [])])];
+  return [...new Set([...owners, ...(isCalledOtherwise === true ? [UNKNOWN_OWNER] : [])])];
 }

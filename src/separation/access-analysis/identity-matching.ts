@@ -42,15 +42,15 @@ const SINGLE_VALUED_CLAIMS = new Set([...NAME_CLAIMS, ...JOB_CLAIMS, 'oid', 'cli
 const JOB_SUBJECT = /^(?:repo|project_path|system:serviceaccount|organization|spiffe):/i;
 
 /** Builds a name that is scoped to one auth method of one cluster. */
-function buildLocalName(world: ClusterAccessModel, accessor: string, name: string): string {
-  return `login ${world.export.clusterId} ${accessor} ${name.toLowerCase()}`;
+function buildLocalName(model: ClusterAccessModel, accessor: string, name: string): string {
+  return `login ${model.export.clusterId} ${accessor} ${name.toLowerCase()}`;
 }
 
 /** Normalises a person's name: `CORP\alice` becomes `alice@corp`. */
 function normalisePersonIdentity(name: string): string {
-  const plain = name.normalize('NFKC').toLowerCase().trim();
-  const [domain, user, ...more] = plain.split('\\');
-  return `person ${user === undefined || more.length > 0 ? plain : `${user}@${domain ?? ''}`}`;
+  const normalised = name.normalize('NFKC').toLowerCase().trim();
+  const [domain, user, ...more] = normalised.split('\\');
+  return `person ${user === undefined || more.length > 0 ? normalised : `${user}@${domain ?? ''}`}`;
 }
 
 /** Returns a name that identifies the same person or job on every cluster, if there is one. */
@@ -64,15 +64,15 @@ function buildGlobalName(type: string, issuer: string, name: string): string | u
  * @param isNode whether `quorate.yaml` names it as an MPC node's role. It is then assumed to admit only that node,
  * unless the export shows that it needs no secret id, or which JWT issuers it trusts.
  */
-export function identifyRoleUsers(world: ClusterAccessModel, role: NamespacedRole, isNode: boolean): IdentityProfile {
+export function identifyRoleUsers(model: ClusterAccessModel, role: NamespacedRole, isNode: boolean): IdentityProfile {
   const { type, kind, name, accessor, bound } = role;
-  const fixed = [buildLocalName(world, accessor, role.roleId ?? name)];
-  const trusts = getTrustedIssuers(world, accessor);
-  if (type === 'approle') return role.open ? ANY_IDENTITY : { names: fixed, kinds: ['machine'], marks: {} };
+  const localNames = [buildLocalName(model, accessor, role.roleId ?? name)];
+  const trusts = getTrustedIssuers(model, accessor);
+  if (type === 'approle') return role.open ? ANY_IDENTITY : { names: localNames, kinds: ['machine'], marks: {} };
   if (isNode && (trusts === undefined || type === 'cert')) {
-    return { names: [`node ${fixed[0] ?? ''} ${role.mount}${name}`], kinds: ['machine'], marks: {} };
+    return { names: [`node ${localNames[0] ?? ''} ${role.mount}${name}`], kinds: ['machine'], marks: {} };
   }
-  if (kind === 'user') return { names: [...fixed, normalisePersonIdentity(name)], kinds: ['person'], marks: {} };
+  if (kind === 'user') return { names: [...localNames, normalisePersonIdentity(name)], kinds: ['person'], marks: {} };
   // The export does not list the members of a directory's groups.
   if (HUMAN_AUTH_TYPES.has(type)) return { kinds: ['person'], marks: {} };
   if (type === 'kubernetes')
@@ -84,20 +84,20 @@ export function identifyRoleUsers(world: ClusterAccessModel, role: NamespacedRol
 function buildServiceAccountConstraints(bound: NamespacedRole['bound']): LoginConstraints {
   const [names, namespaces] = [bound['bound_service_account_names'], bound['bound_service_account_namespaces']];
   // A selector admits namespaces that are not listed.
-  const open = bound['bound_service_account_namespace_selector'] !== undefined;
+  const hasSelector = bound['bound_service_account_namespace_selector'] !== undefined;
   return {
     ...omitUndefined({ 'service account': names }),
-    ...(namespaces === undefined || open ? {} : { 'its namespace': namespaces }),
+    ...(namespaces === undefined || hasSelector ? {} : { 'its namespace': namespaces }),
   };
 }
 
 function buildCertificateProfile(bound: NamespacedRole['bound']): IdentityProfile {
-  const common = bound['allowed_common_names'] ?? bound['allowed_names'];
-  if (common !== undefined) {
+  const commonNames = bound['allowed_common_names'] ?? bound['allowed_names'];
+  if (commonNames !== undefined) {
     return {
-      oneOf: common.map(normalisePersonIdentity),
+      oneOf: commonNames.map(normalisePersonIdentity),
       kinds: ['person', 'job'],
-      marks: { 'certificate name': common },
+      marks: { 'certificate name': commonNames },
     };
   }
   const authority = bound['certificate'];
@@ -112,11 +112,13 @@ function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly st
   for (const [claim, values] of claims) {
     if (SINGLE_VALUED_CLAIMS.has(claim) || claim === userClaim) marks[`claim ${claim}`] = values;
   }
-  const named = [userClaim, ...NAME_CLAIMS].map((claim) => claims.get(claim)).find((values) => values !== undefined);
+  const boundNames = [userClaim, ...NAME_CLAIMS]
+    .map((claim) => claims.get(claim))
+    .find((values) => values !== undefined);
   const isJob =
     JOB_CLAIMS.some((claim) => claims.has(claim)) ||
-    (named !== undefined && named.length > 0 && named.every((name) => JOB_SUBJECT.test(name)));
-  const oneOf = named?.flatMap((name) => buildGlobalName(type, issuer, name) ?? []);
+    (boundNames !== undefined && boundNames.length > 0 && boundNames.every((name) => JOB_SUBJECT.test(name)));
+  const oneOf = boundNames?.flatMap((name) => buildGlobalName(type, issuer, name) ?? []);
   return {
     ...(oneOf === undefined ? {} : { oneOf, isCalledOtherwise: true }),
     kinds: isJob ? ['job'] : ['person', 'job'],
@@ -127,7 +129,7 @@ function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly st
 
 /** Builds separate constraints for issuers identified by name and by key, because the two cannot be compared. */
 function buildIssuerConstraints(trusts: readonly string[] = []): LoginConstraints {
-  const [names, keys] = ['issuer:', 'key:'].map((start) => trusts.filter((one) => one.startsWith(start)));
+  const [names, keys] = ['issuer:', 'key:'].map((prefix) => trusts.filter((one) => one.startsWith(prefix)));
   return {
     ...(names === undefined || names.length === 0 ? {} : { issuer: names }),
     ...(keys === undefined || keys.length === 0 ? {} : { "issuer's key": keys }),
@@ -140,22 +142,26 @@ function parseBoundClaim(key: string, values: readonly string[]): readonly (read
 }
 
 /** Describes an entity's identity, from its own name and those of its aliases. */
-export function identifyEntity(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
+export function buildEntityProfile(model: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
   const kinds = new Set<IdentityKind>(hasGeneratedName(entity) ? [] : ['person']);
   const names = entity.aliases.flatMap(({ name, mountAccessor }) => {
-    const type = world.mountType(mountAccessor);
-    const local = buildLocalName(world, mountAccessor, name);
+    const type = model.mountType(mountAccessor);
+    const local = buildLocalName(model, mountAccessor, name);
     if (type === 'approle' || type === 'token') {
       kinds.add('machine');
       return [local];
     }
-    const common = buildGlobalName(type, getTrustedIssuers(world, mountAccessor)?.join(' ') ?? '', name);
+    const globalName = buildGlobalName(type, getTrustedIssuers(model, mountAccessor)?.join(' ') ?? '', name);
     if (!HUMAN_AUTH_TYPES.has(type)) kinds.add('job');
-    if (common?.startsWith('person') === true) kinds.add('person');
-    return [local, ...(common === undefined ? [] : [common])];
+    if (globalName?.startsWith('person') === true) kinds.add('person');
+    return [local, ...(globalName === undefined ? [] : [globalName])];
   });
-  const own = hasGeneratedName(entity) ? [] : [normalisePersonIdentity(entity.name)];
-  return { names: [`entity ${world.export.clusterId} ${entity.id}`, ...own, ...names], kinds: [...kinds], marks: {} };
+  const entityNames = hasGeneratedName(entity) ? [] : [normalisePersonIdentity(entity.name)];
+  return {
+    names: [`entity ${model.export.clusterId} ${entity.id}`, ...entityNames, ...names],
+    kinds: [...kinds],
+    marks: {},
+  };
 }
 
 /** Reports whether the entity has the name that the server generates at a first login. */
@@ -169,19 +175,19 @@ export function identifyPerson(names: readonly string[]): IdentityProfile {
 }
 
 /** Describes the unknown holder of a token. */
-export function identifyTokenHolder(world: ClusterAccessModel, accessor: string): IdentityProfile {
-  return { names: [`token ${world.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
+export function identifyTokenHolder(model: ClusterAccessModel, accessor: string): IdentityProfile {
+  return { names: [`token ${model.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
 }
 
 /**
  * Describes an external group's members. A directory or a JWT issuer defines them, so the export does not list them.
  */
-export function identifyGroupMembers(world: ClusterAccessModel, accessor: string): IdentityProfile {
-  return { kinds: HUMAN_AUTH_TYPES.has(world.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
+export function identifyGroupMembers(model: ClusterAccessModel, accessor: string): IdentityProfile {
+  return { kinds: HUMAN_AUTH_TYPES.has(model.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
 }
 
-function getTrustedIssuers(world: ClusterAccessModel, accessor: string): readonly string[] | undefined {
-  const trusts = world.mount(accessor)?.trusts;
+function getTrustedIssuers(model: ClusterAccessModel, accessor: string): readonly string[] | undefined {
+  const trusts = model.mount(accessor)?.trusts;
   return trusts === undefined || trusts.length === 0 ? undefined : trusts;
 }
 
@@ -207,25 +213,25 @@ interface CompatibleIdentitySets<T> {
 }
 
 /**
- * Groups principals into all maximal sets whose constraints one identity could satisfy. Sets that are not `enough` are
+ * Groups principals into all maximal sets whose constraints one identity could satisfy. Sets that are not `isSufficient` are
  * pruned.
  */
 export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints>(
   all: readonly T[],
-  enough: (some: readonly T[]) => boolean,
+  isSufficient: (members: readonly T[]) => boolean,
 ): CompatibleIdentitySets<T> {
   const sets: (readonly T[])[] = [];
   let steps = 0;
-  const split = (some: readonly T[], settled: readonly string[]): void => {
-    steps += some.length;
-    if (steps > MAX_SEARCH_STEPS || !enough(some)) return;
-    const mark = findSeparatingConstraint(some, settled);
-    if (mark === undefined) {
-      sets.push(some);
+  const split = (members: readonly T[], settled: readonly string[]): void => {
+    steps += members.length;
+    if (steps > MAX_SEARCH_STEPS || !isSufficient(members)) return;
+    const attribute = findSeparatingConstraint(members, settled);
+    if (attribute === undefined) {
+      sets.push(members);
       return;
     }
-    const sides = partitionByConstraint(some, mark);
-    for (const side of sides) split(side, [...settled, mark]);
+    const partitions = partitionByConstraint(members, attribute);
+    for (const partition of partitions) split(partition, [...settled, attribute]);
   };
   split(all, []);
   return { sets, isWhole: steps <= MAX_SEARCH_STEPS, steps };
@@ -233,17 +239,17 @@ export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints
 
 /** Returns the most common constraint whose values differ among the principals. */
 function findSeparatingConstraint(
-  some: readonly IdentityWithLoginConstraints[],
+  members: readonly IdentityWithLoginConstraints[],
   settled: readonly string[],
 ): string | undefined {
   const counts = new Map<string, { count: number; readonly values: Set<string> }>();
-  for (const { marks } of some) {
-    for (const [mark, values] of Object.entries(marks)) {
-      if (settled.includes(mark)) continue;
-      const there = counts.get(mark) ?? { count: 0, values: new Set<string>() };
-      there.count += 1;
-      there.values.add(values.join('\n'));
-      counts.set(mark, there);
+  for (const { marks } of members) {
+    for (const [attribute, values] of Object.entries(marks)) {
+      if (settled.includes(attribute)) continue;
+      const existing = counts.get(attribute) ?? { count: 0, values: new Set<string>() };
+      existing.count += 1;
+      existing.values.add(values.join('\n'));
+      counts.set(attribute, existing);
     }
   }
   const [first] = [...counts].filter(([, { values }]) => values.size > 1).sort(([, a], [, b]) => b.count - a.count);
@@ -255,37 +261,37 @@ function findSeparatingConstraint(
  * narrowest of them, because the wider ones admit it too.
  */
 function partitionByConstraint<T extends IdentityWithLoginConstraints>(
-  some: readonly T[],
-  mark: string,
+  members: readonly T[],
+  attribute: string,
 ): readonly (readonly T[])[] {
-  const plain = new Map<string, Set<T>>();
-  const wild: { readonly glob: string; readonly login: T }[] = [];
-  const open: T[] = [];
-  for (const login of some) {
-    const values = login.marks[mark];
-    if (values === undefined) open.push(login);
+  const byExactValue = new Map<string, Set<T>>();
+  const globEntries: { readonly glob: string; readonly login: T }[] = [];
+  const unconstrained: T[] = [];
+  for (const login of members) {
+    const values = login.marks[attribute];
+    if (values === undefined) unconstrained.push(login);
     for (const value of values ?? []) {
-      if (value.includes('*')) wild.push({ glob: value, login });
-      else append(plain, value, login);
+      if (value.includes('*')) globEntries.push({ glob: value, login });
+      else append(byExactValue, value, login);
     }
   }
-  const globs = new Set(wild.map(({ glob }) => glob));
-  const candidates = [...plain.keys(), ...globs, ...(plain.size + globs.size === 0 ? [''] : [])];
+  const globs = new Set(globEntries.map(({ glob }) => glob));
+  const candidates = [...byExactValue.keys(), ...globs, ...(byExactValue.size + globs.size === 0 ? [''] : [])];
   return candidates.map((value) => {
-    const fits = (glob: string): boolean =>
+    const matches = (glob: string): boolean =>
       globCovers(glob, value) || (globsOverlap(glob, value) && !globCovers(value, glob));
-    const inside = new Set([
-      ...(plain.get(value) ?? []),
-      ...wild.filter(({ glob }) => fits(glob)).map(({ login }) => login),
+    const admitted = new Set([
+      ...(byExactValue.get(value) ?? []),
+      ...globEntries.filter(({ glob }) => matches(glob)).map(({ login }) => login),
     ]);
-    return [...inside, ...open];
+    return [...admitted, ...unconstrained];
   });
 }
 
 function append<T>(map: Map<string, Set<T>>, key: string, value: T): void {
-  const there = map.get(key);
-  if (there === undefined) map.set(key, new Set([value]));
-  else there.add(value);
+  const existing = map.get(key);
+  if (existing === undefined) map.set(key, new Set([value]));
+  else existing.add(value);
 }
 
 /** A union-find structure of the names that are known to belong to the same identity. */
@@ -302,12 +308,16 @@ export class NamesGroupedByPerson {
 
   /** Returns the canonical name, which is the same for all joined names. */
   of(name: string): string {
-    let at = name;
-    for (let above = this.#parents.get(at); above !== undefined && above !== at; above = this.#parents.get(at)) {
-      at = above;
+    let current = name;
+    for (
+      let parent = this.#parents.get(current);
+      parent !== undefined && parent !== current;
+      parent = this.#parents.get(current)
+    ) {
+      current = parent;
     }
-    this.#parents.set(name, at);
-    return at;
+    this.#parents.set(name, current);
+    return current;
   }
 
   /** Returns every known name. */

@@ -55,9 +55,9 @@ export function ruleCoversPath(rule: PolicyRulePath, path: string): boolean {
  */
 export function findResourceNameMatchedByRule(
   { parts, isPrefix, wild }: PolicyRulePath,
-  kind: ApiPathPattern,
+  pattern: ApiPathPattern,
 ): string | undefined {
-  const { segments, open, rest } = kind;
+  const { segments, open, rest } = pattern;
   const last = parts.length - 1;
   if (
     isPrefix
@@ -72,17 +72,18 @@ export function findResourceNameMatchedByRule(
   for (const [index, segment] of segments.entries()) {
     if (index > last) break;
     const part = parts[index] ?? '';
-    const cut = isPrefix && index === last;
+    const isPartialSegment = isPrefix && index === last;
     if (index !== open) {
-      const fits = part === segment || (wild && part === '+' && segment !== '') || (cut && segment.startsWith(part));
-      if (!fits) return undefined;
+      const matches =
+        part === segment || (wild && part === '+' && segment !== '') || (isPartialSegment && segment.startsWith(part));
+      if (!matches) return undefined;
       continue;
     }
-    const own = (rest ? parts.slice(index) : [part])
+    const ruleName = (rest ? parts.slice(index) : [part])
       .map((one) => (wild && one === '+' ? ANY_NAME_PLACEHOLDER : one))
       .join('/');
     // After a prefix rule's text, anything may follow.
-    name = isPrefix && (rest || cut) ? own + ANY_NAME_PLACEHOLDER : own;
+    name = isPrefix && (rest || isPartialSegment) ? ruleName + ANY_NAME_PLACEHOLDER : ruleName;
   }
   return open >= 0 && name === '' ? undefined : name;
 }
@@ -93,20 +94,24 @@ export function findResourceNameMatchedByRule(
  */
 export function listResourceNamesMatchedByRules(
   rules: readonly PolicyRulePath[],
-  kind: ApiPathPattern,
+  pattern: ApiPathPattern,
 ): readonly string[] {
-  const own = rules.map((rule) => findResourceNameMatchedByRule(rule, kind)).filter((name) => name !== undefined);
-  const speaking = rules.filter((rule) => findResourceNameMatchedByRule(rule, kind) !== undefined);
-  return [...new Set(own)].flatMap((name) => {
+  const ruleNames = rules
+    .map((rule) => findResourceNameMatchedByRule(rule, pattern))
+    .filter((name) => name !== undefined);
+  const matchingRules = rules.filter((rule) => findResourceNameMatchedByRule(rule, pattern) !== undefined);
+  return [...new Set(ruleNames)].flatMap((name) => {
     if (!name.endsWith(ANY_NAME_PLACEHOLDER)) return [name];
     const start = name.slice(0, -ANY_NAME_PLACEHOLDER.length);
-    const count = (lead: string): number => {
-      const path = fillApiPathPattern(kind, start + lead + ANY_NAME_PLACEHOLDER);
-      return speaking.filter((rule) => ruleCoversPath(rule, path)).length;
+    const count = (prefix: string): number => {
+      const path = fillApiPathPattern(pattern, start + prefix + ANY_NAME_PLACEHOLDER);
+      return matchingRules.filter((rule) => ruleCoversPath(rule, path)).length;
     };
     const fewest = count(UNMATCHED_MARKER);
     return [
-      start + (PLACEHOLDER_PREFIXES.find((lead) => count(lead) <= fewest) ?? UNMATCHED_MARKER) + ANY_NAME_PLACEHOLDER,
+      start +
+        (PLACEHOLDER_PREFIXES.find((prefix) => count(prefix) <= fewest) ?? UNMATCHED_MARKER) +
+        ANY_NAME_PLACEHOLDER,
     ];
   });
 }

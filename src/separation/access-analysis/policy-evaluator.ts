@@ -51,75 +51,75 @@ export function renderPolicyRules(
   { entity, isFree }: SimulatedVaultToken,
 ): readonly (NamespacedPolicyRule | undefined)[] {
   return rules.map((rule) => {
-    const own = isFree === true ? renderRuleForAnyEntityValues(rule) : rule;
-    return own === undefined ? undefined : renderRuleTemplate(own, entity?.template, allow);
+    const rendered = isFree === true ? renderRuleForAnyEntityValues(rule) : rule;
+    return rendered === undefined ? undefined : renderRuleTemplate(rendered, entity?.template, allow);
   });
 }
 
 /** Returns a token's rules by policy, rendered as by `renderPolicyRules`. */
 export function renderTokenPolicyRules(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   credential: SimulatedVaultToken,
 ): readonly { readonly key: NamespacedPolicyName; readonly rules: readonly (NamespacedPolicyRule | undefined)[] }[] {
   return [...new Set([...credential.token, ...credential.identity])].flatMap((key) => {
-    const policy = world.policies.get(key);
+    const policy = model.policies.get(key);
     return policy === undefined ? [] : [{ key, rules: renderPolicyRules(policy, credential) }];
   });
 }
 
-/** Caches the result of `make` for each key. */
-function memoise<K, V>(make: (key: K) => V): (key: K) => V {
-  const known = new Map<K, V>();
+/** Caches the result of `compute` for each key. */
+function memoise<K, V>(compute: (key: K) => V): (key: K) => V {
+  const cache = new Map<K, V>();
   return (key) => {
-    const value = known.get(key) ?? make(key);
-    known.set(key, value);
+    const value = cache.get(key) ?? compute(key);
+    cache.set(key, value);
     return value;
   };
 }
 
 /** Computes the sensitive permissions of credentials on one cluster. Each set of policies is evaluated only once. */
 export class PolicyEvaluator {
-  readonly #world: ClusterAccessModel;
-  readonly #interests = new Map<NamespacedPolicyName, readonly RuleTarget[]>();
+  readonly #model: ClusterAccessModel;
+  readonly #ruleTargets = new Map<NamespacedPolicyName, readonly RuleTarget[]>();
   readonly #templated = new Set<NamespacedPolicyName>();
   /** The targets that a policy's templated rules cover, whether or not those rules allow anything. */
   readonly #templatedTargets = new Map<NamespacedPolicyName, Set<SensitiveEndpoint>>();
-  readonly #known = new Map<string, Evaluation>();
+  readonly #evaluations = new Map<string, Evaluation>();
   /** Weak, because a search creates many short-lived credentials. */
   readonly #keys = new WeakMap<SimulatedVaultToken, string>();
   readonly #acls = new Map<string, Acl>();
-  readonly #speaking = new Set<NamespacedPolicyName>();
+  readonly #relevantPolicies = new Set<NamespacedPolicyName>();
   readonly #onProbe: ((probe: CapabilityProbe) => void) | undefined;
 
   constructor(
-    world: ClusterAccessModel,
+    model: ClusterAccessModel,
     targets: readonly SensitiveEndpoint[],
     onProbe?: (probe: CapabilityProbe) => void,
   ) {
-    this.#world = world;
+    this.#model = model;
     this.#onProbe = onProbe;
     // Index the targets by first path segment, so that most rules are compared with only a few.
     const byStart = Map.groupBy(targets, ({ path }) => path.segments[0] ?? '');
-    for (const { key, rules } of world.policies.values()) {
-      const interests: RuleTarget[] = [];
+    for (const { key, rules } of model.policies.values()) {
+      const ruleTargets: RuleTarget[] = [];
       for (const [index, rule] of rules.entries()) {
         for (const { target, name } of findRuleTargets(rule, targets, byStart)) {
-          this.#speaking.add(key);
+          this.#relevantPolicies.add(key);
           if (isTemplatedPath(rule.path))
             this.#templatedTargets.set(key, (this.#templatedTargets.get(key) ?? new Set()).add(target));
           if ((target.bits & rule.bits) !== 0 && target.about?.(name) !== false)
-            interests.push({ rule: index, target });
+            ruleTargets.push({ rule: index, target });
         }
       }
-      if (interests.length === 0) continue;
-      this.#interests.set(key, interests);
+      if (ruleTargets.length === 0) continue;
+      this.#ruleTargets.set(key, ruleTargets);
       if (rules.some(({ path }) => isTemplatedPath(path))) this.#templated.add(key);
     }
   }
 
   /** Reports whether a policy may grant access to a sensitive endpoint. */
   matters(key: NamespacedPolicyName): boolean {
-    return this.#interests.has(key);
+    return this.#ruleTargets.has(key);
   }
 
   /** Returns a token with only this policy, and no entity. */
@@ -131,17 +131,17 @@ export class PolicyEvaluator {
 
   /** Returns such a token for each entity if the policy is templated, and none otherwise. */
   readonly forEach = memoise((key: NamespacedPolicyName): readonly SimulatedVaultToken[] =>
-    this.#templated.has(key) ? this.#world.entities().map((entity) => ({ ...this.alone(key), entity })) : [],
+    this.#templated.has(key) ? this.#model.entities().map((entity) => ({ ...this.alone(key), entity })) : [],
   );
 
   /** Returns the policies of a namespace that may grant access to a sensitive endpoint. */
   readonly mattering = memoise((namespace: string): readonly NamespacedPolicyName[] =>
-    [...this.#interests.keys()].filter((key) => getPolicyNamespace(key) === namespace),
+    [...this.#ruleTargets.keys()].filter((key) => getPolicyNamespace(key) === namespace),
   );
 
   leads({ token, identity }: SimulatedVaultToken): boolean {
     return [token, identity].some((keys) =>
-      keys.some((key) => this.#interests.has(key) || getPolicyName(key) === 'root'),
+      keys.some((key) => this.#ruleTargets.has(key) || getPolicyName(key) === 'root'),
     );
   }
 
@@ -159,14 +159,14 @@ export class PolicyEvaluator {
       if (this.#templated.has(key)) return true;
       const covered = this.#templatedTargets.get(key);
       if (covered === undefined) return false;
-      return keys.some((other) => this.#interests.get(other)?.some(({ target }) => covered.has(target)));
+      return keys.some((other) => this.#ruleTargets.get(other)?.some(({ target }) => covered.has(target)));
     });
   }
 
   /** Returns a cache key. Credentials with the same key have the same permissions. */
   keyOf(credential: SimulatedVaultToken): string {
-    const known = this.#keys.get(credential);
-    if (known !== undefined) return known;
+    const cached = this.#keys.get(credential);
+    if (cached !== undefined) return cached;
     const { namespace, token, identity } = credential;
     const holder = this.usesTemplates(credential) ? buildTemplateCacheKey(credential) : '';
     const key = [namespace, [...token].sort().join(','), [...identity].sort().join(','), holder].join(' ');
@@ -198,14 +198,14 @@ export class PolicyEvaluator {
   #evaluation(credential: SimulatedVaultToken): Evaluation {
     if (!this.leads(credential)) return { findings: [], isRestricted: false };
     const key = this.keyOf(credential);
-    const known = this.#known.get(key) ?? this.#evaluate(credential);
-    this.#known.set(key, known);
-    return known;
+    const evaluation = this.#evaluations.get(key) ?? this.#evaluate(credential);
+    this.#evaluations.set(key, evaluation);
+    return evaluation;
   }
 
   /** Returns the tokens that a role issues, limited to those that may reach a sensitive endpoint. */
   readonly logins = memoise((role: NamespacedRole): TokensIssuedByRole => {
-    const { own, known } = listTokensIssuedByRole(this.#world, this, role);
+    const { own, known } = listTokensIssuedByRole(this.#model, this, role);
     return { own: own.filter((one) => this.leads(one)), known: known.filter((one) => this.leads(one)) };
   });
 
@@ -217,17 +217,17 @@ export class PolicyEvaluator {
 
   /** Filters the policies to those with any rule, including a deny, for a sensitive endpoint. */
   speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
-    return keys.filter((key) => this.#speaking.has(key) || getPolicyName(key) === 'root');
+    return keys.filter((key) => this.#relevantPolicies.has(key) || getPolicyName(key) === 'root');
   }
 
   /** Lists one name for each way in which the credential's rules can treat a path of this pattern. */
-  names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
-    return listResourceNamesMatchedByRules(this.rulesOf(credential).map(parseFullRulePath), kind);
+  names(credential: SimulatedVaultToken, pattern: ApiPathPattern): readonly string[] {
+    return listResourceNamesMatchedByRules(this.rulesOf(credential).map(parseFullRulePath), pattern);
   }
 
   /** Returns the rule that grants a credential one of `bits` at a path, unless the path is denied. */
   allows(credential: SimulatedVaultToken, path: string, bits: number, sudo = false): NamespacedPolicyRule | undefined {
-    const permissions = this.#aclOf(credential).at(path);
+    const permissions = this.#getAcl(credential).at(path);
     if (permissions === undefined || (permissions.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
     if (sudo && (permissions.bits & CAPABILITY_BITS.sudo) === 0) return undefined;
     return permissions.rules.find((rule) => (rule.bits & bits) !== 0);
@@ -243,13 +243,13 @@ export class PolicyEvaluator {
     parameters?: readonly string[],
   ): NamespacedPolicyRule | undefined {
     const rule = this.allows(credential, path, bits);
-    const permissions = rule && this.#aclOf(credential).at(path);
+    const permissions = rule && this.#getAcl(credential).at(path);
     if (permissions === undefined) return undefined;
     this.#onProbe?.({ credential, path });
     return parameters === undefined || allowsParameters(permissions, parameters) ? rule : undefined;
   }
 
-  #aclOf(credential: SimulatedVaultToken): Acl {
+  #getAcl(credential: SimulatedVaultToken): Acl {
     const key = this.keyOf(credential);
     const acl = this.#acls.get(key) ?? new Acl(this.rulesOf(credential));
     this.#acls.set(key, acl);
@@ -258,36 +258,36 @@ export class PolicyEvaluator {
 
   /** Returns a credential's rules, with the templates rendered for its holder. */
   rulesOf(credential: SimulatedVaultToken): readonly NamespacedPolicyRule[] {
-    return renderTokenPolicyRules(this.#world, credential).flatMap(({ rules }) =>
+    return renderTokenPolicyRules(this.#model, credential).flatMap(({ rules }) =>
       rules.filter((rule) => rule !== undefined),
     );
   }
 
   #evaluate(credential: SimulatedVaultToken): Evaluation {
-    const filled = renderTokenPolicyRules(this.#world, credential);
-    const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
-    const speaking = new Map<SensitiveEndpoint, Grant[]>();
-    for (const { key, rules } of filled) {
+    const renderedPolicies = renderTokenPolicyRules(this.#model, credential);
+    const acl = new Acl(renderedPolicies.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
+    const grantsByTarget = new Map<SensitiveEndpoint, Grant[]>();
+    for (const { key, rules } of renderedPolicies) {
       const paths = rules.map((rule) => (rule === undefined ? undefined : parseFullRulePath(rule)));
-      for (const { rule: index, target } of this.#interests.get(key) ?? []) {
+      for (const { rule: index, target } of this.#ruleTargets.get(key) ?? []) {
         const [rule, path] = [rules[index], paths[index]];
         // A rendered template may match fewer paths than it did before rendering.
         if (rule === undefined || path === undefined || findResourceNameMatchedByRule(path, target.path) === undefined)
           continue;
-        const there = speaking.get(target);
-        if (there === undefined) speaking.set(target, [{ rule, path }]);
-        else there.push({ rule, path });
+        const existing = grantsByTarget.get(target);
+        if (existing === undefined) grantsByTarget.set(target, [{ rule, path }]);
+        else existing.push({ rule, path });
       }
     }
-    const all = filled.flatMap(({ rules }) =>
+    const all = renderedPolicies.flatMap(({ rules }) =>
       rules.flatMap((rule) => (rule === undefined ? [] : [parseFullRulePath(rule)])),
     );
     const findings: EffectivePermission[] = [];
     let isRestricted = false;
-    for (const [target, grants] of speaking) {
+    for (const [target, grants] of grantsByTarget) {
       for (const name of listCandidateNames(grants, all, target)) {
         isRestricted ||= isOverridden(acl, grants, fillApiPathPattern(target.path, name));
-        const finding = this.#try(credential, acl, target, name);
+        const finding = this.#checkPermission(credential, acl, target, name);
         if (finding !== undefined) findings.push(finding);
       }
     }
@@ -296,7 +296,7 @@ export class PolicyEvaluator {
     return { findings, isRestricted };
   }
 
-  #try(
+  #checkPermission(
     credential: SimulatedVaultToken,
     acl: Acl,
     target: SensitiveEndpoint,
@@ -344,19 +344,19 @@ export function buildTemplateCacheKey({ entity, isFree }: SimulatedVaultToken): 
 }
 
 /**
- * Lists the names for which the rules treat a target differently, and the existing names that a grant in `those`
+ * Lists the names for which the rules treat a target differently, and the existing names that a grant in `grants`
  * covers.
  */
 function listCandidateNames(
-  those: readonly Grant[],
+  grants: readonly Grant[],
   all: readonly PolicyRulePath[],
   { path, names = [] }: SensitiveEndpoint,
 ): readonly string[] {
   if (path.open < 0) return [''];
-  const there = names.filter((name) =>
-    those.some((grant) => ruleCoversPath(grant.path, fillApiPathPattern(path, name))),
+  const existing = names.filter((name) =>
+    grants.some((grant) => ruleCoversPath(grant.path, fillApiPathPattern(path, name))),
   );
-  return [...new Set([...listResourceNamesMatchedByRules(all, path), ...there])];
+  return [...new Set([...listResourceNamesMatchedByRules(all, path), ...existing])];
 }
 
 function parseFullRulePath({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
@@ -375,11 +375,11 @@ function findRuleTargets(
   all: readonly SensitiveEndpoint[],
   byStart: ReadonlyMap<string, readonly SensitiveEndpoint[]>,
 ): readonly { readonly target: SensitiveEndpoint; readonly name: string }[] {
-  const own = parsePolicyRulePath(rule.namespace + renderTemplatedRuleWithWildcards(rule).path);
-  const [start = '', ...more] = own.parts;
-  const near = start === '+' || (own.isPrefix && more.length === 0) ? all : (byStart.get(start) ?? []);
-  return near.flatMap((target) => {
-    const name = findResourceNameMatchedByRule(own, target.path);
+  const rulePath = parsePolicyRulePath(rule.namespace + renderTemplatedRuleWithWildcards(rule).path);
+  const [start = '', ...more] = rulePath.parts;
+  const candidates = start === '+' || (rulePath.isPrefix && more.length === 0) ? all : (byStart.get(start) ?? []);
+  return candidates.flatMap((target) => {
+    const name = findResourceNameMatchedByRule(rulePath, target.path);
     return name === undefined ? [] : [{ target, name }];
   });
 }

@@ -2,7 +2,7 @@ import { isLegacyPolicyExport, type ClusterPolicyExport } from '../cluster-polic
 import { formatDuration } from '../../core/duration.ts';
 import type { WalletTopology, NodeShareLocation } from '../key-share-locations.ts';
 import { certRoleTrustsCa } from './sensitive-endpoints.ts';
-import type { ShareSeparationCoverageGap, ShareSeparationReportNote } from './findings.ts';
+import type { SeparationProofGap, ShareSeparationReportNote } from './findings.ts';
 import type { PrincipalAccess } from './group-principals-by-person.ts';
 import { isMpcNodeAuthRole } from './principals.ts';
 import { getPolicyName, type ClusterAccessModel } from './cluster-model.ts';
@@ -11,33 +11,30 @@ import { formatUtcMinute } from '../../core/text-layout.ts';
 /** Lists the information that the proof needs and the exports lack. */
 export function findPolicyExportGaps(
   topology: WalletTopology,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly ShareSeparationCoverageGap[] {
+  models: ReadonlyMap<string, ClusterAccessModel>,
+): readonly SeparationProofGap[] {
   const nodes = topology.wallets.flatMap((wallet) => wallet.nodes);
-  const doubts: ShareSeparationCoverageGap[] = [];
+  const gaps: SeparationProofGap[] = [];
   for (const cluster of new Set(nodes.map((node) => node.cluster))) {
-    const world = worlds.get(cluster);
-    if (world === undefined) {
+    const model = models.get(cluster);
+    if (model === undefined) {
       const what = `there is no policy export of ${cluster}, where MPC nodes store their shares`;
-      doubts.push({ code: 'export-missing', cluster, what, mend: `quorate separation export --cluster ${cluster}` });
+      gaps.push({ code: 'export-missing', cluster, what, mend: `quorate separation export --cluster ${cluster}` });
       continue;
     }
-    doubts.push(
-      ...findClusterMismatch(world, topology.clusterIds?.[cluster]),
-      ...findPartialExportGaps(world, topology),
-    );
-    for (const node of nodes) if (node.cluster === cluster) doubts.push(...findMissingStores(world, node));
+    gaps.push(...findClusterMismatch(model, topology.clusterIds?.[cluster]), ...findPartialExportGaps(model, topology));
+    for (const node of nodes) if (node.cluster === cluster) gaps.push(...findMissingStores(model, node));
   }
-  return [...new Map(doubts.map((doubt) => [JSON.stringify(doubt), doubt])).values()];
+  return [...new Map(gaps.map((gap) => [JSON.stringify(gap), gap])).values()];
 }
 
 function findClusterMismatch(
   { export: { cluster, clusterId } }: ClusterAccessModel,
-  pinned = clusterId,
-): readonly ShareSeparationCoverageGap[] {
-  if (pinned === clusterId) return [];
+  expectedId = clusterId,
+): readonly SeparationProofGap[] {
+  if (expectedId === clusterId) return [];
   const what = `the policy export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
-  return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
+  return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${expectedId}.` }];
 }
 
 const MAX_CLOCK_SKEW_SECONDS = 300;
@@ -45,21 +42,21 @@ const DAY_SECONDS = 86_400;
 
 /**
  * Reports exports that are old or dated in the future, so that a stale file is not mistaken for the current state.
- * @param oldest the maximum age in seconds. Without it, exports older than a day only produce a note.
+ * @param maxAgeSeconds the maximum age in seconds. Without it, exports older than a day only produce a note.
  */
 export function checkPolicyExportAges(
   exports: readonly Pick<ClusterPolicyExport, 'cluster' | 'to'>[],
   now: number,
-  oldest?: number,
-): { readonly doubts: readonly ShareSeparationCoverageGap[]; readonly notes: readonly ShareSeparationReportNote[] } {
-  const found = exports.flatMap(({ cluster, to }): readonly ShareSeparationCoverageGap[] => {
-    const age = (now - Date.parse(to)) / 1000;
-    if (age >= -MAX_CLOCK_SKEW_SECONDS && age <= (oldest ?? DAY_SECONDS)) return [];
+  maxAgeSeconds?: number,
+): { readonly doubts: readonly SeparationProofGap[]; readonly notes: readonly ShareSeparationReportNote[] } {
+  const gaps = exports.flatMap(({ cluster, to }): readonly SeparationProofGap[] => {
+    const ageSeconds = (now - Date.parse(to)) / 1000;
+    if (ageSeconds >= -MAX_CLOCK_SKEW_SECONDS && ageSeconds <= (maxAgeSeconds ?? DAY_SECONDS)) return [];
     const time = `${formatUtcMinute(to)} UTC`;
     const what =
-      age < 0
+      ageSeconds < 0
         ? `the policy export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
-        : `the policy export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
+        : `the policy export of ${cluster} is from ${time}, ${formatDuration(ageSeconds)} ago: later changes are not included`;
     return [
       {
         code: 'export-old',
@@ -69,31 +66,28 @@ export function checkPolicyExportAges(
       },
     ];
   });
-  if (oldest !== undefined) return { doubts: found, notes: [] };
-  return { doubts: [], notes: found.map(({ cluster, what }) => ({ code: 'export-old', cluster, what })) };
+  if (maxAgeSeconds !== undefined) return { doubts: gaps, notes: [] };
+  return { doubts: [], notes: gaps.map(({ cluster, what }) => ({ code: 'export-old', cluster, what })) };
 }
 
 /**
  * Reports trusted CAs and JWT issuers that matter but are not in the export. Format version 1 had no fields for them.
  */
-function findMissingTrustData(
-  world: ClusterAccessModel,
-  topology: WalletTopology,
-): readonly ShareSeparationCoverageGap[] {
-  const { cluster, namespaces } = world.export;
-  const byCertificate = world.roles.some(({ type }) => type === 'cert');
-  const hasAuthority = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
-  const isHidden = world.roles.some(
+function findMissingTrustData(model: ClusterAccessModel, topology: WalletTopology): readonly SeparationProofGap[] {
+  const { cluster, namespaces } = model.export;
+  const hasCertRole = model.roles.some(({ type }) => type === 'cert');
+  const hasPkiMount = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
+  const isIssuerUnknown = model.roles.some(
     (role) =>
       ['jwt', 'oidc', 'kubernetes'].includes(role.type) &&
-      world.mount(role.accessor)?.trusts === undefined &&
-      isMpcNodeAuthRole(world, topology, role),
+      model.mount(role.accessor)?.trusts === undefined &&
+      isMpcNodeAuthRole(model, topology, role),
   );
   const missing = [
-    ...(isLegacyPolicyExport(world.export) && byCertificate && hasAuthority
+    ...(isLegacyPolicyExport(model.export) && hasCertRole && hasPkiMount
       ? ['which CAs the cert auth method trusts']
       : []),
-    ...(isHidden ? ["which JWT issuers the nodes' auth methods trust"] : []),
+    ...(isIssuerUnknown ? ["which JWT issuers the nodes' auth methods trust"] : []),
   ];
   return missing.map((what) => ({
     code: 'export-partial',
@@ -103,14 +97,11 @@ function findMissingTrustData(
   }));
 }
 
-function findPartialExportGaps(
-  world: ClusterAccessModel,
-  topology: WalletTopology,
-): readonly ShareSeparationCoverageGap[] {
-  const { cluster, scope, unread } = world.export;
+function findPartialExportGaps(model: ClusterAccessModel, topology: WalletTopology): readonly SeparationProofGap[] {
+  const { cluster, scope, unread } = model.export;
   const mend =
     'Export the cluster again with a token that has the policy from quorate separation export --print-policy.';
-  const whole: readonly ShareSeparationCoverageGap[] =
+  const scopeGaps: readonly SeparationProofGap[] =
     scope === ''
       ? []
       : [
@@ -122,15 +113,15 @@ function findPartialExportGaps(
           },
         ];
   return [
-    ...whole,
-    ...findMissingTrustData(world, topology),
-    ...unread.map(({ namespace, path, why }): ShareSeparationCoverageGap => ({
+    ...scopeGaps,
+    ...findMissingTrustData(model, topology),
+    ...unread.map(({ namespace, path, why }): SeparationProofGap => ({
       code: 'export-partial',
       cluster,
       what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
-    ...world.strange.map(({ key, why }): ShareSeparationCoverageGap => ({
+    ...model.strange.map(({ key, why }): SeparationProofGap => ({
       code: 'policy-strange',
       cluster,
       what: `policy ${getPolicyName(key)} is not valid: ${why}`,
@@ -140,11 +131,11 @@ function findPartialExportGaps(
 }
 
 function findMissingStores(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   { name, cluster, namespace, mount }: NodeShareLocation,
-): readonly ShareSeparationCoverageGap[] {
-  const place = world.namespace(namespace);
-  if (place === undefined) {
+): readonly SeparationProofGap[] {
+  const exportedNamespace = model.namespace(namespace);
+  if (exportedNamespace === undefined) {
     const what = `${name} stores its share in ${namespace}, which is not in the policy export of ${cluster}`;
     return [
       {
@@ -155,8 +146,8 @@ function findMissingStores(
       },
     ];
   }
-  const found = place.mounts.find(({ path }) => path === `${mount}/`);
-  if (found?.type === 'kv' && found.options['version'] === '2') return [];
+  const store = exportedNamespace.mounts.find(({ path }) => path === `${mount}/`);
+  if (store?.type === 'kv' && store.options['version'] === '2') return [];
   const what = `${name} stores its share at ${namespace}${mount}/, which is not a KV version 2 mount`;
   return [
     {
@@ -174,16 +165,16 @@ function findMissingStores(
  */
 export function findCrossClusterCaTrust(
   all: readonly PrincipalAccess[],
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly ShareSeparationCoverageGap[] {
+  models: ReadonlyMap<string, ClusterAccessModel>,
+): readonly SeparationProofGap[] {
   return all.flatMap(({ principal: { cluster, name, role }, ways }) => {
     if (role?.type !== 'cert' || ways.length === 0) return [];
-    const others = [...worlds.values()].filter((world) => world.export.cluster !== cluster);
+    const others = [...models.values()].filter((model) => model.export.cluster !== cluster);
     return others.flatMap(({ export: { cluster: other, namespaces } }) =>
       namespaces.flatMap(({ path, mounts }) =>
         mounts
           .filter(({ type, signs }) => type === 'pki' && certRoleTrustsCa(role, signs))
-          .map((mount): ShareSeparationCoverageGap => ({
+          .map((mount): SeparationProofGap => ({
             code: 'logins-uncertain',
             cluster,
             what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,

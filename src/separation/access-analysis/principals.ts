@@ -6,7 +6,7 @@ import type { PolicyEvaluator } from './policy-evaluator.ts';
 import { listEntityLoginTokens } from './tokens-issued-by-roles.ts';
 import {
   type IdentityProfile,
-  identifyEntity,
+  buildEntityProfile,
   identifyGroupMembers,
   identifyRoleUsers,
   identifyTokenHolder,
@@ -43,34 +43,34 @@ export interface Principal {
 
 /** Lists a cluster's root tokens, and all principals whose policies are relevant or grant sudo. Tokens come first. */
 export function listPrincipals(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   topology: WalletTopology,
 ): readonly Principal[] {
-  const ofNodes = new Set(world.roles.filter((role) => isMpcNodeAuthRole(world, topology, role)));
-  const byNodes = new Map(
-    [...ofNodes].flatMap((role) =>
+  const nodeRoles = new Set(model.roles.filter((role) => isMpcNodeAuthRole(model, topology, role)));
+  const nodeProfiles = new Map(
+    [...nodeRoles].flatMap((role) =>
       evaluator
         .login(role)
         .map(({ namespace, token }) => [
           [namespace, `auth/${role.mount}login`, ...[...token].sort()].join(' '),
-          identifyRoleUsers(world, role, true),
+          identifyRoleUsers(model, role, true),
         ]),
     ),
   );
   const all = [
-    ...listTokenPrincipals(world, byNodes),
-    ...world.roles
+    ...listTokenPrincipals(model, nodeProfiles),
+    ...model.roles
       .filter(({ kind }) => kind !== 'token')
-      .map((role) => buildRolePrincipal(world, evaluator, role, ofNodes.has(role))),
-    ...listEntityPrincipals(world, evaluator, ofNodes),
-    ...listGroupPrincipals(world),
+      .map((role) => buildRolePrincipal(model, evaluator, role, nodeRoles.has(role))),
+    ...listEntityPrincipals(model, evaluator, nodeRoles),
+    ...listGroupPrincipals(model),
   ];
   return all.filter(
     (one) =>
       one.kind === 'root' ||
       listPrincipalPolicies(one).some((key) => evaluator.matters(key)) ||
-      listSudoPaths(world, one).length > 0,
+      listSudoPaths(model, one).length > 0,
   );
 }
 
@@ -79,9 +79,9 @@ function listPrincipalPolicies({ credentials }: Principal): readonly NamespacedP
 }
 
 /** Lists the paths on which a principal's policies grant `sudo`. */
-export function listSudoPaths(world: ClusterAccessModel, principal: Principal): readonly string[] {
+export function listSudoPaths(model: ClusterAccessModel, principal: Principal): readonly string[] {
   return listPrincipalPolicies(principal).flatMap((key) =>
-    (world.policies.get(key)?.rules ?? [])
+    (model.policies.get(key)?.rules ?? [])
       .filter(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0)
       .map(({ namespace, path }) => namespace + path),
   );
@@ -89,43 +89,43 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
 
 /**
  * Lists the tokens as principals, merging those with the same policies, origin and entity.
- * @param byNodes the profiles of MPC node logins. Such a token belongs to its node, whatever other names its entity
+ * @param nodeProfiles the profiles of MPC node logins. Such a token belongs to its node, whatever other names its entity
  * has.
  */
 function listTokenPrincipals(
-  world: ClusterAccessModel,
-  byNodes: ReadonlyMap<string, IdentityProfile>,
+  model: ClusterAccessModel,
+  nodeProfiles: ReadonlyMap<string, IdentityProfile>,
 ): readonly Principal[] {
-  const alike = new Map<
+  const similarTokens = new Map<
     string,
     { readonly credential: SimulatedVaultToken; readonly tokens: ExportedTokenMetadata[] }
   >();
-  for (const token of world.export.tokens) {
-    const credential = buildTokenCredential(world, token);
+  for (const token of model.export.tokens) {
+    const credential = buildTokenCredential(model, token);
     if (credential === undefined) continue;
-    const { namespace, token: own, identity } = credential;
-    const key = [namespace, own.join(), identity.join(), token.path, token.entity ?? ''].join(' ');
-    const there = alike.get(key);
-    if (there === undefined) alike.set(key, { credential, tokens: [token] });
-    else there.tokens.push(token);
+    const { namespace, token: tokenPolicies, identity } = credential;
+    const key = [namespace, tokenPolicies.join(), identity.join(), token.path, token.entity ?? ''].join(' ');
+    const existing = similarTokens.get(key);
+    if (existing === undefined) similarTokens.set(key, { credential, tokens: [token] });
+    else existing.tokens.push(token);
   }
-  return [...alike.values()].map(({ credential, tokens: some }): Principal => {
-    const [first] = some;
+  return [...similarTokens.values()].map(({ credential, tokens: similar }): Principal => {
+    const [first] = similar;
     const root = credential.token.some((key) => getPolicyName(key) === 'root');
-    const node = byNodes.get([credential.namespace, first?.path, ...credential.token].join(' '));
+    const node = nodeProfiles.get([credential.namespace, first?.path, ...credential.token].join(' '));
     const owner = credential.entity;
     const accessor = (first?.accessor ?? '').slice(0, 8);
-    const more = some.length > 1 ? ` and ${some.length - 1} more` : '';
+    const more = similar.length > 1 ? ` and ${similar.length - 1} more` : '';
     const display = first?.displayName === '' || first?.displayName === 'token' ? '' : ` (${first?.displayName ?? ''})`;
     return {
-      cluster: world.export.cluster,
+      cluster: model.export.cluster,
       kind: root ? 'root' : 'token',
       name: `${root ? 'root ' : ''}token ${accessor}${display}${more}`,
       credentials: [credential],
       whom:
         node ??
-        (owner === undefined ? identifyTokenHolder(world, first?.accessor ?? '') : identifyEntity(world, owner)),
-      fix: `revoke the token: ${getVaultCliName(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
+        (owner === undefined ? identifyTokenHolder(model, first?.accessor ?? '') : buildEntityProfile(model, owner)),
+      fix: `revoke the token: ${getVaultCliName(model.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
 }
@@ -135,33 +135,33 @@ function listTokenPrincipals(
  * entities.
  */
 function buildTokenCredential(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   token: ExportedTokenMetadata,
 ): SimulatedVaultToken | undefined {
-  const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
-  const entity = token.entity === undefined ? undefined : world.entity(token.entity);
+  const tokenPolicies = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
+  const entity = token.entity === undefined ? undefined : model.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;
   const reported = [
     ...buildNamespacedPolicyNames(token.namespace, token.identityPolicies),
     ...Object.entries(token.externalPolicies).flatMap(([id, names]) =>
-      buildNamespacedPolicyNames(world.namespaceById(id) ?? id, names),
+      buildNamespacedPolicyNames(model.namespaceById(id) ?? id, names),
     ),
   ];
   const identity = [...new Set([...(entity?.policies ?? []), ...reported])].sort();
-  return { namespace: token.namespace, token: own, identity, ...omitUndefined({ entity }) };
+  return { namespace: token.namespace, token: tokenPolicies, identity, ...omitUndefined({ entity }) };
 }
 
 /** Reports whether an MPC node on this cluster logs in with the role. */
 export function isMpcNodeAuthRole(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   { wallets }: WalletTopology,
   { namespace, mount, name }: NamespacedRole,
 ): boolean {
   return wallets.some(({ nodes }) =>
     nodes.some(
-      ({ cluster, namespace: own, login }) =>
-        cluster === world.export.cluster &&
-        own === namespace &&
+      ({ cluster, namespace: nodeNamespace, login }) =>
+        cluster === model.export.cluster &&
+        nodeNamespace === namespace &&
         `${login?.mount ?? ''}/` === mount &&
         login?.role === name,
     ),
@@ -169,60 +169,62 @@ export function isMpcNodeAuthRole(
 }
 
 function buildRolePrincipal(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   role: NamespacedRole,
   isNode: boolean,
 ): Principal {
   const { namespace, mount, kind, name, type } = role;
-  const where = mount.replace(/\/$/, '');
-  const whom = identifyRoleUsers(world, role, isNode);
+  const mountPath = mount.replace(/\/$/, '');
+  const whom = identifyRoleUsers(model, role, isNode);
   const isOpen = type === 'approle' && role.open;
   return {
-    cluster: world.export.cluster,
+    cluster: model.export.cluster,
     kind: kind === 'user' ? 'user' : 'role',
-    name: `${namespace}${where} ${kind === 'role' || kind === 'user' || kind === 'cert' ? '' : `${kind} `}${name}`,
+    name: `${namespace}${mountPath} ${kind === 'role' || kind === 'user' || kind === 'cert' ? '' : `${kind} `}${name}`,
     // Entities that log in with an MPC node's role are treated as that node.
     credentials: isNode ? evaluator.login(role) : evaluator.logins(role).own,
     whom,
     role,
     ...(isOpen ? { entry: 'logs in with only the role id, which is not secret' } : {}),
-    ...(isOpen ? { narrow: `set bind_secret_id=true for ${where} ${name}` } : {}),
+    ...(isOpen ? { narrow: `set bind_secret_id=true for ${mountPath} ${name}` } : {}),
     ...(whom.names === undefined && !isOpen
-      ? { narrow: `restrict who can log in through ${where} ${name}, or grant its policies to named people instead` }
+      ? {
+          narrow: `restrict who can log in through ${mountPath} ${name}, or grant its policies to named people instead`,
+        }
       : {}),
   };
 }
 
 /** Lists the entities as principals, with the tokens that their logins issue. */
 function listEntityPrincipals(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   evaluator: PolicyEvaluator,
-  ofNodes: ReadonlySet<NamespacedRole>,
+  nodeRoles: ReadonlySet<NamespacedRole>,
 ): readonly Principal[] {
-  return world.entities().map((known): Principal => ({
-    cluster: world.export.cluster,
+  return model.entities().map((resolved): Principal => ({
+    cluster: model.export.cluster,
     kind: 'entity',
-    name: `${known.namespace}entity ${known.entity.name}`,
-    credentials: listEntityLoginTokens(world, evaluator, known, ofNodes),
-    whom: identifyEntity(world, known),
+    name: `${resolved.namespace}entity ${resolved.entity.name}`,
+    credentials: listEntityLoginTokens(model, evaluator, resolved, nodeRoles),
+    whom: buildEntityProfile(model, resolved),
   }));
 }
 
 /** Lists the external groups as principals. The members of internal groups are known, and evaluated as entities. */
-function listGroupPrincipals(world: ClusterAccessModel): readonly Principal[] {
-  return world.groups.flatMap(({ group, namespace }): readonly Principal[] => {
+function listGroupPrincipals(model: ClusterAccessModel): readonly Principal[] {
+  return model.groups.flatMap(({ group, namespace }): readonly Principal[] => {
     if (group.type !== 'external' || group.alias === undefined) return [];
-    const identity: readonly NamespacedPolicyName[] = world.groupPolicies(group.id);
+    const identity: readonly NamespacedPolicyName[] = model.groupPolicies(group.id);
     return [
       {
-        cluster: world.export.cluster,
+        cluster: model.export.cluster,
         kind: 'group',
         name: `${namespace}group ${group.name} (external)`,
         credentials: [
           { namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity, group: group.id },
         ],
-        whom: identifyGroupMembers(world, group.alias.mountAccessor),
+        whom: identifyGroupMembers(model, group.alias.mountAccessor),
         narrow: `grant the policies of group ${group.name} to named people instead`,
       },
     ];

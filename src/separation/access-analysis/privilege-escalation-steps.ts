@@ -16,10 +16,10 @@ export interface TokenWithEscalationSteps {
 }
 
 /** Appends the second chain to the first, without repeating their common start. */
-export function joinEscalationSteps(
-  one: readonly PrivilegeEscalationStep[],
-  other: readonly PrivilegeEscalationStep[],
+export function mergeEscalationChains(
+  first: readonly PrivilegeEscalationStep[],
+  second: readonly PrivilegeEscalationStep[],
 ): readonly PrivilegeEscalationStep[] {
-  const same = other.findIndex((step, index) => step !== one[index]);
-  return same < 0 ? one : [...one, ...other.slice(same)];
+  const commonLength = second.findIndex((step, index) => step !== first[index]);
+  return commonLength < 0 ? first : [...first, ...second.slice(commonLength)];
 }

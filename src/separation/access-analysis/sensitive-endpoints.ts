@@ -63,20 +63,20 @@ const IMMUTABLE_POLICIES = new Set(['root', 'response-wrapping', 'control-group'
  * `internal/vault` and of the auth methods in OpenBao 2.7, and tests on 2.7.2.
  */
 export function listSensitiveEndpoints(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   { wallets }: WalletTopology,
 ): readonly SensitiveEndpoint[] {
   const nodes = wallets.flatMap((wallet) =>
     wallet.nodes
-      .filter((node) => node.cluster === world.export.cluster)
+      .filter((node) => node.cluster === model.export.cluster)
       .map((node) => ({ ...node, wallet: wallet.name })),
   );
   const mounts = [...new Map(nodes.map((node) => [`${node.namespace}|${node.mount}`, node])).values()];
   return [
     ...nodes.flatMap(shareTargets),
     ...mounts.flatMap((node) => mountTargets(node, nodes)),
-    ...rootTargets(world),
-    ...world.export.namespaces.flatMap(({ path }) => namespaceTargets(world, path)),
+    ...rootTargets(model),
+    ...model.export.namespaces.flatMap(({ path }) => namespaceTargets(model, path)),
   ];
 }
 
@@ -88,21 +88,21 @@ function shareTargets(node: NodeShareLocation & { readonly wallet: string }): re
   const base = `${node.namespace}${node.mount}`;
   const entry = `${node.wallet}/envelopes`;
   const ref = { wallet: node.wallet, node: node.name };
-  const on = (path: string, bits: number, power: ShareOperation): SensitiveEndpoint => ({
+  const endpoint = (path: string, bits: number, power: ShareOperation): SensitiveEndpoint => ({
     path: parseApiPathPattern(`${base}/${path}`),
     bits,
     effect: () => ({ kind: 'node', node: ref, power }),
   });
   return [
-    on(`data/${entry}`, CAPABILITY_BITS.read, 'read'),
+    endpoint(`data/${entry}`, CAPABILITY_BITS.read, 'read'),
     // `create` is omitted: it cannot replace an existing entry.
-    on(`data/${entry}`, CAPABILITY_BITS.update | CAPABILITY_BITS.patch | CAPABILITY_BITS.recover, 'overwrite'),
-    on(`data/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
-    on(`delete/${entry}`, WRITE_BITS, 'destroy'),
-    on(`destroy/${entry}`, WRITE_BITS, 'destroy'),
-    on(`metadata/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
+    endpoint(`data/${entry}`, CAPABILITY_BITS.update | CAPABILITY_BITS.patch | CAPABILITY_BITS.recover, 'overwrite'),
+    endpoint(`data/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
+    endpoint(`delete/${entry}`, WRITE_BITS, 'destroy'),
+    endpoint(`destroy/${entry}`, WRITE_BITS, 'destroy'),
+    endpoint(`metadata/${entry}`, CAPABILITY_BITS.delete, 'destroy'),
     // The metadata sets the maximum number of versions, and the time after which they are deleted.
-    on(`metadata/${entry}`, WRITE_OR_PATCH_BITS, 'destroy'),
+    endpoint(`metadata/${entry}`, WRITE_OR_PATCH_BITS, 'destroy'),
   ];
 }
 
@@ -110,8 +110,10 @@ function mountTargets(
   { namespace, mount, cluster }: NodeShareLocation,
   nodes: readonly (NodeShareLocation & { readonly wallet: string })[],
 ): readonly SensitiveEndpoint[] {
-  const inside = nodes.filter((one) => one.cluster === cluster && one.namespace === namespace && one.mount === mount);
-  return inside.flatMap(({ wallet, name }) => {
+  const mountNodes = nodes.filter(
+    (one) => one.cluster === cluster && one.namespace === namespace && one.mount === mount,
+  );
+  return mountNodes.flatMap(({ wallet, name }) => {
     const effect = (): SensitiveEndpointEffect => ({ kind: 'node', node: { wallet, node: name }, power: 'destroy' });
     return [
       { path: parseApiPathPattern(`${namespace}${mount}/config`), bits: WRITE_BITS, effect },
@@ -144,14 +146,14 @@ function rootTargets({ export: { server, namespaces } }: ClusterAccessModel): re
     all('sys/storage/raft/snapshot-force', WRITE_BITS, ['overwrite', 'destroy'], false),
     all('sys/plugins/catalog/{...}', WRITE_BITS, ALL_OPERATIONS),
     ...namespaces.flatMap(({ path }): readonly SensitiveEndpoint[] => {
-      const inside = namespaces.filter((one) => one.path.startsWith(path) && one.path !== path);
-      return inside.flatMap((one) => {
-        const below = one.path.slice(path.length, -1);
+      const descendants = namespaces.filter((one) => one.path.startsWith(path) && one.path !== path);
+      return descendants.flatMap((one) => {
+        const subpath = one.path.slice(path.length, -1);
         const effect = (): SensitiveEndpointEffect => ({ kind: 'all', namespace: one.path, powers: ['destroy'] });
         return [
-          { path: parseApiPathPattern(`${path}sys/namespaces/${below}`), bits: CAPABILITY_BITS.delete, effect },
+          { path: parseApiPathPattern(`${path}sys/namespaces/${subpath}`), bits: CAPABILITY_BITS.delete, effect },
           {
-            path: parseApiPathPattern(`${path}sys/namespaces/${below}/delete-sealed`),
+            path: parseApiPathPattern(`${path}sys/namespaces/${subpath}/delete-sealed`),
             bits: WRITE_BITS | CAPABILITY_BITS.delete,
             effect,
           },
@@ -166,21 +168,25 @@ function rootTargets({ export: { server, namespaces } }: ClusterAccessModel): re
  * the workflow's text and traces. Exports do not contain workflows, so access to them counts as holding such a token.
  */
 function workflowTargets(namespace: string): readonly SensitiveEndpoint[] {
-  const on = (what: string, bits: number): SensitiveEndpoint => ({
-    path: parseApiPathPattern(`${namespace}sys/workflows/${what}/{...}`),
+  const endpoint = (action: string, bits: number): SensitiveEndpoint => ({
+    path: parseApiPathPattern(`${namespace}sys/workflows/${action}/{...}`),
     bits,
     effect: () => ({ kind: 'all', namespace, powers: ALL_OPERATIONS }),
   });
-  return [on('execute', WRITE_BITS), on('trace', WRITE_BITS), on('manage', CAPABILITY_BITS.read | WRITE_OR_PATCH_BITS)];
+  return [
+    endpoint('execute', WRITE_BITS),
+    endpoint('trace', WRITE_BITS),
+    endpoint('manage', CAPABILITY_BITS.read | WRITE_OR_PATCH_BITS),
+  ];
 }
 
-function namespaceTargets(world: ClusterAccessModel, namespace: string): readonly SensitiveEndpoint[] {
-  const own = world.namespace(namespace);
-  if (own === undefined) return [];
-  const at = (path: string): ApiPathPattern => parseApiPathPattern(namespace + path);
-  const policyNames = own.policies.map(({ name }) => name);
+function namespaceTargets(model: ClusterAccessModel, namespace: string): readonly SensitiveEndpoint[] {
+  const exported = model.namespace(namespace);
+  if (exported === undefined) return [];
+  const pattern = (path: string): ApiPathPattern => parseApiPathPattern(namespace + path);
+  const policyNames = exported.policies.map(({ name }) => name);
   // A principal can hold a policy that does not exist yet, and creating that policy grants its rules.
-  const heldNames = [...world.held].filter((key) => getPolicyNamespace(key) === namespace).map(getPolicyName);
+  const heldNames = [...model.held].filter((key) => getPolicyNamespace(key) === namespace).map(getPolicyName);
   const writes = (name: string): SensitiveEndpointEffect | undefined =>
     IMMUTABLE_POLICIES.has(name.toLowerCase()) ? undefined : { kind: 'writes', namespace, name };
   // Unlike the other ways to write a policy, a patch requires that it exists.
@@ -189,28 +195,28 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
   const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
   const groups = (): SensitiveEndpointEffect => ({ kind: 'groups', namespace });
   const entities = (): SensitiveEndpointEffect => ({ kind: 'entities', namespace });
-  const groupTargets = own.groups.flatMap(({ id, name }) =>
+  const groupTargets = exported.groups.flatMap(({ id, name }) =>
     [`identity/group/id/${id}`, `identity/group/name/${name}`].map((path): SensitiveEndpoint => {
       const effect = (): SensitiveEndpointEffect => ({ kind: 'groups', namespace, group: id });
-      return { path: at(path), bits: WRITE_BITS, parameters: ['member_entity_ids', 'member_group_ids'], effect };
+      return { path: pattern(path), bits: WRITE_BITS, parameters: ['member_entity_ids', 'member_group_ids'], effect };
     }),
   );
   return [
     ...['sys/policies/acl/{...}', 'sys/policy/{...}'].map((path): SensitiveEndpoint => ({
-      path: at(path),
+      path: pattern(path),
       bits: WRITE_BITS,
       parameters: ['policy', 'rules'],
       names: [...new Set([...policyNames, ...heldNames])].flatMap((name) =>
-        listPolicyCaseVariants(name, world.export.flavour),
+        listPolicyCaseVariants(name, model.export.flavour),
       ),
       effect: writes,
     })),
-    ...listPolicyRemovalRequestPatterns(own.auth.filter(({ type }) => type !== 'token').map(({ path }) => path)).map(
-      ({ path, bits }): SensitiveEndpoint => ({ path: at(path), bits, effect: () => ({ kind: 'edits' }) }),
-    ),
+    ...listPolicyRemovalRequestPatterns(
+      exported.auth.filter(({ type }) => type !== 'token').map(({ path }) => path),
+    ).map(({ path, bits }): SensitiveEndpoint => ({ path: pattern(path), bits, effect: () => ({ kind: 'edits' }) })),
     // OpenBao 2.6.1 and later. The legacy path responds with 405.
     {
-      path: at('sys/policies/acl/{...}'),
+      path: pattern('sys/policies/acl/{...}'),
       bits: CAPABILITY_BITS.patch,
       parameters: ['policy'],
       names: policyNames,
@@ -218,48 +224,48 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
     },
     ...['entity', 'entity/id/{}', 'entity/name/{...}', 'group', 'group/id/{}', 'group/name/{...}'].map(
       (path): SensitiveEndpoint => ({
-        path: at(`identity/${path}`),
+        path: pattern(`identity/${path}`),
         bits: WRITE_BITS,
         parameters: ['policies'],
         effect: policies,
       }),
     ),
     {
-      path: at('identity/group'),
+      path: pattern('identity/group'),
       bits: WRITE_BITS,
       parameters: ['member_entity_ids', 'member_group_ids'],
       effect: groups,
     },
     ...groupTargets,
     ...['group-alias', 'group-alias/id/{}'].map((path): SensitiveEndpoint => ({
-      path: at(`identity/${path}`),
+      path: pattern(`identity/${path}`),
       bits: WRITE_BITS,
       effect: groups,
     })),
     ...ENTITY_ALIAS_PATHS.flatMap((path) => [path, `${path}/id/{}`]).map((path): SensitiveEndpoint => ({
-      path: at(`identity/${path}`),
+      path: pattern(`identity/${path}`),
       bits: WRITE_BITS,
       effect: entities,
     })),
-    { path: at('identity/entity/merge'), bits: WRITE_BITS, effect: entities },
+    { path: pattern('identity/entity/merge'), bits: WRITE_BITS, effect: entities },
     ...['entity', 'entity/id/{}', 'entity/name/{...}'].map((path): SensitiveEndpoint => ({
-      path: at(`identity/${path}`),
+      path: pattern(`identity/${path}`),
       bits: WRITE_BITS,
       parameters: ['name', 'metadata'],
       effect: () => ({ kind: 'renames' }),
     })),
-    ...(world.export.flavour === 'openbao' ? workflowTargets(namespace) : []),
-    { path: at('sys/auth/{...}'), bits: WRITE_BITS, sudo: true, effect: () => ({ kind: 'new-login', namespace }) },
+    ...(model.export.flavour === 'openbao' ? workflowTargets(namespace) : []),
+    { path: pattern('sys/auth/{...}'), bits: WRITE_BITS, sudo: true, effect: () => ({ kind: 'new-login', namespace }) },
     // Write access under a nonexistent auth method has no effect until another credential enables that method.
     {
-      path: at('auth/{...}'),
+      path: pattern('auth/{...}'),
       bits: WRITE_BITS,
-      about: (name) => !own.auth.some(({ path }) => `${name}/`.startsWith(path)),
+      about: (name) => !exported.auth.some(({ path }) => `${name}/`.startsWith(path)),
       effect: () => undefined,
     },
-    { path: at('sys/remount'), bits: WRITE_BITS, sudo: true, effect: () => ({ kind: 'remount', namespace }) },
-    ...own.auth.flatMap((mount) => authMethodTargets(world, namespace, mount)),
-    ...own.mounts.filter(({ type }) => type === 'pki').flatMap((mount) => pkiTargets(world, namespace, mount)),
+    { path: pattern('sys/remount'), bits: WRITE_BITS, sudo: true, effect: () => ({ kind: 'remount', namespace }) },
+    ...exported.auth.flatMap((mount) => authMethodTargets(model, namespace, mount)),
+    ...exported.mounts.filter(({ type }) => type === 'pki').flatMap((mount) => pkiTargets(model, namespace, mount)),
   ];
 }
 
@@ -268,85 +274,108 @@ const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
 
 /** Lists the requests under an auth method that escalate towards a share. */
 function authMethodTargets(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   namespace: string,
   { path, type, accessor }: { readonly path: string; readonly type: string; readonly accessor: string },
 ): readonly SensitiveEndpoint[] {
-  const at = (below: string): ApiPathPattern => parseApiPathPattern(`${namespace}auth/${path}${below}`);
-  const roles = world.roles.filter((role) => role.namespace === namespace && role.mount === path);
+  const pattern = (subpath: string): ApiPathPattern => parseApiPathPattern(`${namespace}auth/${path}${subpath}`);
+  const roles = model.roles.filter((role) => role.namespace === namespace && role.mount === path);
   const names = roles.map(({ name }) => name);
   const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
   const config = (): SensitiveEndpointEffect => ({ kind: 'mount', accessor });
   /** Lists the endpoints that set a role's policies: the role itself, and the given subpaths. */
-  const sets = (below: string, also: readonly string[] = []): readonly SensitiveEndpoint[] => [
-    { path: at(below), bits: WRITE_OR_PATCH_BITS, parameters: ['token_policies', 'policies'], names, effect: policies },
-    ...also.map((end): SensitiveEndpoint => ({
-      path: at(`${below}/${end}`),
+  const policyEndpoints = (subpath: string, subpaths: readonly string[] = []): readonly SensitiveEndpoint[] => [
+    {
+      path: pattern(subpath),
+      bits: WRITE_OR_PATCH_BITS,
+      parameters: ['token_policies', 'policies'],
+      names,
+      effect: policies,
+    },
+    ...subpaths.map((end): SensitiveEndpoint => ({
+      path: pattern(`${subpath}/${end}`),
       bits: WRITE_OR_PATCH_BITS,
       names,
       effect: policies,
     })),
   ];
-  const enters = (below: string, bits = WRITE_BITS): readonly SensitiveEndpoint[] =>
-    roles.map((role) => ({ path: at(below.replace('{}', role.name)), bits, effect: () => ({ kind: 'login', role }) }));
+  const loginEndpoints = (subpath: string, bits = WRITE_BITS): readonly SensitiveEndpoint[] =>
+    roles.map((role) => ({
+      path: pattern(subpath.replace('{}', role.name)),
+      bits,
+      effect: () => ({ kind: 'login', role }),
+    }));
   switch (type) {
     case 'token':
       return [
-        { path: at('create'), bits: WRITE_BITS, effect: () => ({ kind: 'children', namespace, orphan: false }) },
-        { path: at('create-orphan'), bits: WRITE_BITS, effect: () => ({ kind: 'children', namespace, orphan: true }) },
+        { path: pattern('create'), bits: WRITE_BITS, effect: () => ({ kind: 'children', namespace, orphan: false }) },
+        {
+          path: pattern('create-orphan'),
+          bits: WRITE_BITS,
+          effect: () => ({ kind: 'children', namespace, orphan: true }),
+        },
         ...roles.map((role): SensitiveEndpoint => ({
-          path: at(`create/${role.name}`),
+          path: pattern(`create/${role.name}`),
           bits: WRITE_BITS,
           effect: () => ({ kind: 'role-token', role }),
         })),
         // A nonexistent token role has no effect until another credential creates it.
-        { path: at('create/{}'), bits: WRITE_BITS, effect: () => undefined },
-        { path: at('roles/{}'), bits: WRITE_OR_PATCH_BITS, names, effect: () => ({ kind: 'token-role', namespace }) },
+        { path: pattern('create/{}'), bits: WRITE_BITS, effect: () => undefined },
+        {
+          path: pattern('roles/{}'),
+          bits: WRITE_OR_PATCH_BITS,
+          names,
+          effect: () => ({ kind: 'token-role', namespace }),
+        },
       ];
     case 'approle':
       return [
-        ...sets('role/{}', ['policies']),
-        ...enters('role/{}'),
-        ...enters('role/{}/secret-id'),
-        ...enters('role/{}/custom-secret-id'),
-        ...enters('role/{}/bind-secret-id', WRITE_BITS | CAPABILITY_BITS.delete),
+        ...policyEndpoints('role/{}', ['policies']),
+        ...loginEndpoints('role/{}'),
+        ...loginEndpoints('role/{}/secret-id'),
+        ...loginEndpoints('role/{}/custom-secret-id'),
+        ...loginEndpoints('role/{}/bind-secret-id', WRITE_BITS | CAPABILITY_BITS.delete),
       ];
     case 'userpass':
-      return [...sets('users/{}', ['policies']), ...enters('users/{}/password'), ...enters('users/{}')];
+      return [
+        ...policyEndpoints('users/{}', ['policies']),
+        ...loginEndpoints('users/{}/password'),
+        ...loginEndpoints('users/{}'),
+      ];
     case 'ldap':
     case 'radius':
       return [
-        ...sets('users/{...}'),
-        ...sets('groups/{...}'),
-        { path: at('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
+        ...policyEndpoints('users/{...}'),
+        ...policyEndpoints('groups/{...}'),
+        { path: pattern('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
       ];
     case 'kerberos':
       return [
-        ...sets('groups/{...}'),
-        { path: at('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
-        { path: at('config/ldap'), bits: WRITE_OR_PATCH_BITS, effect: config },
+        ...policyEndpoints('groups/{...}'),
+        { path: pattern('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
+        { path: pattern('config/ldap'), bits: WRITE_OR_PATCH_BITS, effect: config },
       ];
     case 'jwt':
     case 'oidc':
       return [
-        ...sets('role/{}'),
-        ...enters('role/{}'),
-        ...sets('cel/role/{}').map(withoutParameters),
-        { path: at('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
+        ...policyEndpoints('role/{}'),
+        ...loginEndpoints('role/{}'),
+        ...policyEndpoints('cel/role/{}').map(withoutParameters),
+        { path: pattern('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
       ];
     case 'kubernetes':
       return [
-        ...sets('role/{}'),
-        ...enters('role/{}'),
-        { path: at('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
+        ...policyEndpoints('role/{}'),
+        ...loginEndpoints('role/{}'),
+        { path: pattern('config'), bits: WRITE_OR_PATCH_BITS, effect: config },
       ];
     case 'cert':
-      return [...sets('certs/{}'), ...enters('certs/{}')];
+      return [...policyEndpoints('certs/{}'), ...loginEndpoints('certs/{}')];
     default:
       // Unknown auth method: assume that any write other than a login can grant policies.
       return [
         {
-          path: at('{...}'),
+          path: pattern('{...}'),
           bits: WRITE_OR_PATCH_BITS,
           effect: (name) => (name.startsWith('login') ? undefined : policies()),
         },
@@ -385,17 +414,17 @@ const ISSUER_SIGNING_PATTERN =
  * assumed to be able to log in as any identity that such certificates admit.
  */
 function pkiTargets(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   namespace: string,
   { path, signs }: ExportedMount,
 ): readonly SensitiveEndpoint[] {
   // A legacy export does not list the CAs, which is reported as a separate gap.
-  if (isLegacyPolicyExport(world.export)) return [];
+  if (isLegacyPolicyExport(model.export)) return [];
   const mount = `${namespace}${path}`;
   const effect = (): ReturnType<SensitiveEndpoint['effect']> => ({ kind: 'issues', mount, signs });
   return [
-    ...PKI_SIGNING_PATHS.map((below): SensitiveEndpoint => ({
-      path: parseApiPathPattern(mount + below),
+    ...PKI_SIGNING_PATHS.map((subpath): SensitiveEndpoint => ({
+      path: parseApiPathPattern(mount + subpath),
       bits: WRITE_BITS,
       effect,
     })),

@@ -32,18 +32,18 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
   const { name, threshold, nodes } = wallet;
   const needed = Math.max(2, nodes.length - threshold + 1);
   const readers = people.reaching((parts) => reachesEnoughNodes(wallet, parts, ['read'], threshold));
-  const harmers = people.reaching((parts) => reachesEnoughNodes(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
-  const read = readers.persons.map((person) => {
-    const found = findShortestPaths(person, name, ['read']);
-    const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} reconstruct the key`;
+  const destroyers = people.reaching((parts) => reachesEnoughNodes(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
+  const readBreaches = readers.persons.map((person) => {
+    const paths = findShortestPaths(person, name, ['read']);
+    const what = `${person.name} can read ${paths.length} shares of ${name}; ${threshold} reconstruct the key`;
     return {
       person,
-      breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...buildBreachEvidence(found) } as const,
+      breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...buildBreachEvidence(paths) } as const,
     };
   });
-  const harmed = harmers.persons.map((person) => {
-    const found = findShortestPaths(person, name, DESTRUCTIVE_OPERATIONS);
-    const what = `${person.name} can overwrite or destroy ${found.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
+  const destroyBreaches = destroyers.persons.map((person) => {
+    const paths = findShortestPaths(person, name, DESTRUCTIVE_OPERATIONS);
+    const what = `${person.name} can overwrite or destroy ${paths.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
     return {
       person,
       breach: {
@@ -51,69 +51,69 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
         wallet: name,
         who: person.name,
         what,
-        ...buildBreachEvidence(found),
+        ...buildBreachEvidence(paths),
       } as const,
     };
   });
-  return { breaches: [...read, ...harmed], isWhole: readers.isWhole && harmers.isWhole };
+  return { breaches: [...readBreaches, ...destroyBreaches], isWhole: readers.isWhole && destroyers.isWhole };
 }
 
 const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy'];
 
 /**
- * Reports whether the principals have one of `powers` over `needed` nodes. `acceptSharedRoot` exempts one cluster's
+ * Reports whether the principals have one of `operations` over `needed` nodes. `acceptSharedRoot` exempts one cluster's
  * root.
  */
 function reachesEnoughNodes(
   { name, acceptSharedRoot }: WalletShareLayout,
   parts: readonly PrincipalAccess[],
-  powers: readonly ShareOperation[],
+  operations: readonly ShareOperation[],
   needed: number,
 ): boolean {
   const all = new Set<string>();
-  const byOthers = new Set<string>();
+  const reachedWithoutRoot = new Set<string>();
   const clusters = new Set<string>();
   for (const { principal, ways } of parts) {
     for (const { node, power } of ways) {
-      if (node.wallet !== name || !powers.includes(power)) continue;
+      if (node.wallet !== name || !operations.includes(power)) continue;
       all.add(node.node);
       clusters.add(principal.cluster);
-      if (principal.kind !== 'root') byOthers.add(node.node);
-      if (byOthers.size >= needed) return true;
+      if (principal.kind !== 'root') reachedWithoutRoot.add(node.node);
+      if (reachedWithoutRoot.size >= needed) return true;
     }
   }
   return all.size >= needed && (!acceptSharedRoot || clusters.size > 1);
 }
 
 /**
- * Returns the shortest path to each node of the wallet that is reachable with one of `powers`. On a tie, a role is
+ * Returns the shortest path to each node of the wallet that is reachable with one of `operations`. On a tie, a role is
  * preferred to a token, because revoking one of the role's tokens fixes nothing.
  */
 function findShortestPaths(
   { parts }: PersonWithPrincipals,
   wallet: string,
-  powers: readonly ShareOperation[],
+  operations: readonly ShareOperation[],
 ): readonly PrincipalPath[] {
   const best = new Map<string, PrincipalPath>();
   for (const from of parts) {
     for (const way of from.ways) {
-      if (way.node.wallet !== wallet || !powers.includes(way.power)) continue;
-      const known = best.get(way.node.node);
-      const longer = known === undefined ? 1 : known.way.steps.length - way.steps.length;
-      const isClearer = known?.from.principal.kind === 'token' && from.principal.kind !== 'token';
-      if (longer > 0 || (longer === 0 && isClearer)) best.set(way.node.node, { from, way });
+      if (way.node.wallet !== wallet || !operations.includes(way.power)) continue;
+      const current = best.get(way.node.node);
+      const stepsSaved = current === undefined ? 1 : current.way.steps.length - way.steps.length;
+      const isClearer = current?.from.principal.kind === 'token' && from.principal.kind !== 'token';
+      if (stepsSaved > 0 || (stepsSaved === 0 && isClearer)) best.set(way.node.node, { from, way });
     }
   }
   return [...best.values()];
 }
 
 function buildBreachEvidence(
-  found: readonly PrincipalPath[],
+  paths: readonly PrincipalPath[],
 ): Pick<ShareSeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
-  const changes = suggestFixes(found);
+  const changes = suggestFixes(paths);
   return {
-    nodes: found.map(({ way }) => way.node),
-    ways: found.map(toReportedPath),
+    nodes: paths.map(({ way }) => way.node),
+    ways: paths.map(toReportedPath),
     mend: changes[0]?.text ?? '',
     changes,
   };
@@ -123,20 +123,22 @@ function buildBreachEvidence(
  * Suggests fixes for a breach. The longest path comes first, as the least likely to be intended. Changes to principals
  * come before changes to rules, because an unintended identity is best blocked where it logs in.
  */
-function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] {
-  const byLength = [...found].sort((a, b) => b.way.steps.length - a.way.steps.length);
-  const isJoined = new Set(found.map(({ from }) => from.principal.name)).size > 1;
+function suggestFixes(paths: readonly PrincipalPath[]): readonly SuggestedFix[] {
+  const byLength = [...paths].sort((a, b) => b.way.steps.length - a.way.steps.length);
+  const hasSeveralPrincipals = new Set(paths.map(({ from }) => from.principal.name)).size > 1;
   const logins = byLength.flatMap(({ from: { principal } }): readonly SuggestedFix[] => {
     const { cluster, name, fix, narrow } = principal;
     if (fix !== undefined) return [{ cluster, principal: name, text: `on ${cluster}, ${fix}` }];
-    return narrow === undefined || !isJoined ? [] : [{ cluster, principal: name, text: `on ${cluster}, ${narrow}` }];
+    return narrow === undefined || !hasSeveralPrincipals
+      ? []
+      : [{ cluster, principal: name, text: `on ${cluster}, ${narrow}` }];
   });
   // Suggest only the first rule of a path: later steps use policies that other principals need.
   const rules = byLength.flatMap(({ from: { principal }, way: { steps } }): readonly SuggestedFix[] => {
     const rule = steps.find((step) => step.rule !== undefined)?.rule;
     if (rule === undefined) return [];
-    const inside = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
-    const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or remove the policy from ${principal.name}`;
+    const namespaceSuffix = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
+    const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${namespaceSuffix} on ${principal.cluster}, or remove the policy from ${principal.name}`;
     return [{ cluster: principal.cluster, rule: buildPolicyRuleId(rule), text }];
   });
   return [...logins, ...rules];

@@ -17,7 +17,7 @@ export function simulateBreachFixes(
   exports: readonly ClusterPolicyExport[],
   { onProbe }: ShareSeparationProofOptions = {},
 ): ShareSeparationProof {
-  let left = MAX_REEVALUATED_PRINCIPALS;
+  let budget = MAX_REEVALUATED_PRINCIPALS;
   const size = exports
     .flatMap(({ namespaces, tokens }) => [
       tokens.length,
@@ -25,35 +25,35 @@ export function simulateBreachFixes(
     ])
     .reduce((sum, count) => sum + count, 1);
   const tried = new Map<string, ShareSeparationProof>();
-  const after = (change: SuggestedFix): ShareSeparationProof | undefined => {
+  const simulate = (change: SuggestedFix): ShareSeparationProof | undefined => {
     const key = [change.cluster, change.rule ?? '', change.principal ?? ''].join('\n');
-    const known = tried.get(key);
-    if (known !== undefined || left < size) return known;
-    left -= size;
-    const made = proveShareSeparation(topology, exports, { after: change });
-    tried.set(key, made);
-    return made;
+    const cached = tried.get(key);
+    if (cached !== undefined || budget < size) return cached;
+    budget -= size;
+    const simulated = proveShareSeparation(topology, exports, { after: change });
+    tried.set(key, simulated);
+    return simulated;
   };
-  const asked = new Set<SuggestedFix>();
+  const recommended = new Set<SuggestedFix>();
   const breaches = proof.breaches.map((breach): ShareSeparationBreach => {
     const { changes = [], ...rest } = breach;
-    const results = changes.map((change) => ({ change, then: after(change) }));
+    const results = changes.map((change) => ({ change, then: simulate(change) }));
     const best = [isBreachResolved, isBreachChanged].flatMap(
-      (ends) => results.find(({ then }) => then !== undefined && ends(breach, then)) ?? [],
+      (isFixed) => results.find(({ then }) => then !== undefined && isFixed(breach, then)) ?? [],
     );
-    const [found] = best;
-    if (found !== undefined) {
-      asked.add(found.change);
-      return { ...rest, mend: found.change.text };
+    const [bestFix] = best;
+    if (bestFix !== undefined) {
+      recommended.add(bestFix.change);
+      return { ...rest, mend: bestFix.change.text };
     }
-    const isKnown = results.length > 0 && results.every(({ then }) => then !== undefined);
-    const text = isKnown
+    const allSimulated = results.length > 0 && results.every(({ then }) => then !== undefined);
+    const text = allSimulated
       ? `no single change fixes this breach; start with this: ${breach.mend}`
       : `${breach.mend} (not tested)`;
     return { ...rest, mend: changes.length === 0 ? breach.mend : text };
   });
   if (onProbe !== undefined) {
-    for (const change of asked) {
+    for (const change of recommended) {
       if (change.rule === undefined) continue;
       proveShareSeparation(topology, exports, {
         after: change,

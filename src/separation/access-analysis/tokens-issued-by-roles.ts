@@ -30,39 +30,39 @@ export interface TokensIssuedByRole {
 }
 
 export function listTokensIssuedByRole(
-  world: ClusterAccessModel,
-  judge: PolicyRelevance,
+  model: ClusterAccessModel,
+  relevance: PolicyRelevance,
   role: NamespacedRole,
 ): TokensIssuedByRole {
   const { namespace, accessor } = role;
-  const token = rolePolicies(world, role);
-  const depends = token.some((key) => judge.dependsOnHolder(key));
-  const as = (entity: ResolvedEntity): SimulatedVaultToken => ({
+  const token = rolePolicies(model, role);
+  const dependsOnEntity = token.some((key) => relevance.dependsOnHolder(key));
+  const tokenFor = (entity: ResolvedEntity): SimulatedVaultToken => ({
     namespace,
     token,
     identity: entity.policies,
     entity,
     role,
   });
-  const stranger: SimulatedVaultToken = {
+  const newEntityToken: SimulatedVaultToken = {
     namespace,
     token,
     identity: [],
     role,
-    ...(depends ? { entity: predictEntityFromFirstLogin(role) } : {}),
+    ...(dependsOnEntity ? { entity: predictEntityFromFirstLogin(role) } : {}),
   };
   const name = getRoleEntityAliasName(role);
   if (name !== undefined) {
     // Every login maps to this one entity, so the entity's deny rules always apply.
-    const [there] = world.entitiesNamed(accessor, name);
-    if (there === undefined) return { own: [stranger], known: [] };
-    return { own: there.entity.disabled ? [] : [as(there)], known: [] };
+    const [existingEntity] = model.entitiesNamed(accessor, name);
+    if (existingEntity === undefined) return { own: [newEntityToken], known: [] };
+    return { own: existingEntity.entity.disabled ? [] : [tokenFor(existingEntity)], known: [] };
   }
-  const known = world
+  const known = model
     .entitiesAt(accessor)
-    .filter(({ policies }) => depends || policies.some((key) => judge.matters(key)))
+    .filter(({ policies }) => dependsOnEntity || policies.some((key) => relevance.matters(key)))
     .filter(({ entity }) => !entity.disabled && canUseRole(entity, role));
-  return { own: [stranger], known: known.map(as) };
+  return { own: [newEntityToken], known: known.map(tokenFor) };
 }
 
 /**
@@ -95,15 +95,15 @@ export function predictEntityFromFirstLogin(role: NamespacedRole): ResolvedEntit
 }
 
 /** Lists the auth method's groups to which a directory user is assigned in Vault. */
-export function listDirectoryGroups(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedRole[] {
+export function listDirectoryGroups(model: ClusterAccessModel, role: NamespacedRole): readonly NamespacedRole[] {
   if (role.groups.length === 0) return [];
-  return world.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
+  return model.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
 }
 
-function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedPolicyName[] {
+function rolePolicies(model: ClusterAccessModel, role: NamespacedRole): readonly NamespacedPolicyName[] {
   const names = [
     ...role.policies,
-    ...listDirectoryGroups(world, role).flatMap(({ policies }) => policies),
+    ...listDirectoryGroups(model, role).flatMap(({ policies }) => policies),
     ...(role.noDefault ? [] : ['default']),
   ];
   return [...new Set(buildNamespacedPolicyNames(role.namespace, names))].sort();
@@ -111,37 +111,37 @@ function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly
 
 /**
  * Lists the tokens that an entity can get through its aliases. Single-identity roles are evaluated separately.
- * @param but roles to skip, because they are evaluated elsewhere.
+ * @param skippedRoles roles to skip, because they are evaluated elsewhere.
  */
 export function listEntityLoginTokens(
-  world: ClusterAccessModel,
-  judge: PolicyRelevance,
-  known: ResolvedEntity,
-  but: ReadonlySet<NamespacedRole>,
+  model: ClusterAccessModel,
+  relevance: PolicyRelevance,
+  resolved: ResolvedEntity,
+  skippedRoles: ReadonlySet<NamespacedRole>,
 ): readonly SimulatedVaultToken[] {
-  const { entity, policies } = known;
+  const { entity, policies } = resolved;
   if (entity.disabled) return [];
-  const matters = policies.some((key) => judge.matters(key));
-  const found = new Map<string, SimulatedVaultToken>();
+  const hasRelevantPolicy = policies.some((key) => relevance.matters(key));
+  const tokens = new Map<string, SimulatedVaultToken>();
   for (const { mountAccessor: accessor, name, metadata } of entity.aliases) {
-    for (const role of world.openRolesAt(accessor)) {
-      if (but.has(role) || !canUseRole(entity, role)) continue;
-      const token = judge.speaking(rolePolicies(world, role));
+    for (const role of model.openRolesAt(accessor)) {
+      if (skippedRoles.has(role) || !canUseRole(entity, role)) continue;
+      const token = relevance.speaking(rolePolicies(model, role));
       // A role's own grants are attributed to the role, and only to the entities that are known to have used it.
       const isUsed = metadata['role'] === role.name;
-      if (!isUsed && !matters && !token.some((key) => judge.dependsOnHolder(key))) continue;
-      const credential = { namespace: role.namespace, token, identity: policies, entity: known, role };
-      found.set(judge.searchKey(credential), credential);
+      if (!isUsed && !hasRelevantPolicy && !token.some((key) => relevance.dependsOnHolder(key))) continue;
+      const credential = { namespace: role.namespace, token, identity: policies, entity: resolved, role };
+      tokens.set(relevance.searchKey(credential), credential);
     }
     // Without a matching role, the entity may still be able to log in through this auth method.
-    if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
-    const isListed = world
+    if (!hasRelevantPolicy || CLOSED_AUTH_TYPES.has(model.mountType(accessor)) || tokens.size > 0) continue;
+    const isListed = model
       .rolesAt(accessor)
       .some((role) => equalsIgnoringCase(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listBaseEntityTokens(known)) found.set(judge.searchKey(credential), credential);
+      for (const credential of listBaseEntityTokens(resolved)) tokens.set(relevance.searchKey(credential), credential);
   }
-  return [...found.values()];
+  return [...tokens.values()];
 }
 
 /** Auth methods that never reuse an alias name, so an alias without a matching role cannot log in again. */
@@ -192,25 +192,25 @@ function isValueAllowed(allowed: readonly string[] | undefined, value: string | 
 }
 
 /**
- * Lists the tokens that `maker` can create with a token role. Source: OpenBao 2.7, resolveTokenPolicies and
+ * Lists the tokens that `creator` can create with a token role. Source: OpenBao 2.7, resolveTokenPolicies and
  * resolveEntityAlias in internal/vault/token_store.go.
  */
 export function listTokensIssuedByTokenRole(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   role: NamespacedRole,
-  maker: SimulatedVaultToken,
+  creator: SimulatedVaultToken,
 ): readonly SimulatedVaultToken[] {
   const { namespace, token: rules } = role;
   if (rules === undefined) return [];
-  const owner = rules.orphan ? {} : omitUndefined({ entity: maker.entity });
-  const identity = rules.orphan ? [] : maker.identity;
-  const others = listAssumableEntities(world, rules.aliases, role);
+  const owner = rules.orphan ? {} : omitUndefined({ entity: creator.entity });
+  const identity = rules.orphan ? [] : creator.identity;
+  const others = listAssumableEntities(model, rules.aliases, role);
   // The server creates an entity, without policies or groups, for an allowed alias that does not exist yet.
   const hasUnusedAlias = rules.aliases.some(
-    (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
+    (name) => name.includes('*') || model.entitiesNamed(role.accessor, name).length === 0,
   );
   // One token per policy, which escapes the other policies' deny rules.
-  return tokenRolePolicies(world, role, maker).flatMap((key): readonly SimulatedVaultToken[] => [
+  return tokenRolePolicies(model, role, creator).flatMap((key): readonly SimulatedVaultToken[] => [
     { namespace, token: [key], identity, ...owner },
     ...(hasUnusedAlias ? [{ namespace, token: [key], identity: [] }] : []),
     ...others.map((entity) => ({ namespace, token: [key], identity: entity.policies, entity })),
@@ -218,15 +218,15 @@ export function listTokensIssuedByTokenRole(
 }
 
 function tokenRolePolicies(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   role: NamespacedRole,
-  maker: SimulatedVaultToken,
+  creator: SimulatedVaultToken,
 ): readonly NamespacedPolicyName[] {
-  const own = world.namespace(role.namespace);
-  const there = buildNamespacedPolicyNames(role.namespace, own?.policies.map(({ name }) => name) ?? []);
+  const exported = model.namespace(role.namespace);
+  const existingPolicies = buildNamespacedPolicyNames(role.namespace, exported?.policies.map(({ name }) => name) ?? []);
   // Without policy lists, the token gets a subset of its creator's policies, as with auth/token/create.
-  if (!tokenRoleDefinesAllowedPolicies(role)) return maker.namespace === role.namespace ? maker.token : [];
-  return there.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));
+  if (!tokenRoleDefinesAllowedPolicies(role)) return creator.namespace === role.namespace ? creator.token : [];
+  return existingPolicies.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));
 }
 
 /** Reports whether a token role can issue tokens with this policy, regardless of the creator's policies. */
@@ -248,12 +248,12 @@ export function tokenRoleDefinesAllowedPolicies({ token }: NamespacedRole): bool
 
 /** Lists the entities that a token from this role can belong to. */
 function listAssumableEntities(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   aliases: readonly string[],
   role: NamespacedRole,
 ): readonly ResolvedEntity[] {
   if (aliases.length === 0) return [];
-  return world
+  return model
     .entitiesAt(role.accessor)
     .filter(({ entity }) =>
       entity.aliases.some(

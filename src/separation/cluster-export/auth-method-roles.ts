@@ -58,18 +58,18 @@ export async function exportAuthMethodRoles(
   { path, type }: ExportedMount,
 ): Promise<readonly ExportedRole[]> {
   const lists = ROLE_LISTS_BY_AUTH_TYPE[type];
-  const below = `auth/${path.replace(/\/$/, '')}`;
+  const mountPath = `auth/${path.replace(/\/$/, '')}`;
   if (lists === undefined) {
-    reader.miss(namespace, below, `quorate does not know the auth method ${type}`);
+    reader.miss(namespace, mountPath, `quorate does not know the auth method ${type}`);
     return [];
   }
   const roles = lists.map(([list, kind]) => {
-    const from = `${below}/${list}`;
+    const listPath = `${mountPath}/${list}`;
     // A CEL role's policies are only known when its program runs.
-    if (kind === 'cel') return readCelRoles(reader, namespace, path, from);
-    return reader.readAll(namespace, from, async (answer, name) => {
-      const id = type === 'approle' ? await reader.read(namespace, `${from}/${name}/role-id`) : undefined;
-      return parseRole(answer, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
+    if (kind === 'cel') return readCelRoles(reader, namespace, path, listPath);
+    return reader.readAll(namespace, listPath, async (response, name) => {
+      const id = type === 'approle' ? await reader.read(namespace, `${listPath}/${name}/role-id`) : undefined;
+      return parseRole(response, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
     });
   });
   return (await Promise.all(roles)).flat();
@@ -79,55 +79,55 @@ async function readCelRoles(
   reader: ClusterExportReader,
   namespace: string,
   mount: string,
-  from: string,
+  path: string,
 ): Promise<readonly ExportedRole[]> {
-  const names = await reader.list(namespace, from);
-  for (const name of names) reader.miss(namespace, `${from}/${name}`, 'its policies are computed by a CEL program');
+  const names = await reader.list(namespace, path);
+  for (const name of names) reader.miss(namespace, `${path}/${name}`, 'its policies are computed by a CEL program');
   return names.map((name) => parseRole({}, { mount, kind: 'cel', name }, ''));
 }
 
 function parseRole(
-  answer: ResponseData,
-  what: Pick<ExportedRole, 'mount' | 'kind' | 'name'>,
+  response: ResponseData,
+  identity: Pick<ExportedRole, 'mount' | 'kind' | 'name'>,
   roleId: string,
 ): ExportedRole {
   return {
-    ...what,
+    ...identity,
     policies: [
-      ...new Set([...getStringListField(answer, 'token_policies'), ...getStringListField(answer, 'policies')]),
+      ...new Set([...getStringListField(response, 'token_policies'), ...getStringListField(response, 'policies')]),
     ].sort(),
-    noDefault: getBooleanField(answer, 'token_no_default_policy'),
-    open: answer['bind_secret_id'] === false,
+    noDefault: getBooleanField(response, 'token_no_default_policy'),
+    open: response['bind_secret_id'] === false,
     ...(roleId === '' ? {} : { roleId }),
-    bound: parseLoginConstraints(answer),
-    groups: what.kind === 'user' ? getStringListField(answer, 'groups') : [],
-    ...(what.kind === 'token' ? { token: parseTokenRole(answer) } : {}),
+    bound: parseLoginConstraints(response),
+    groups: identity.kind === 'user' ? getStringListField(response, 'groups') : [],
+    ...(identity.kind === 'token' ? { token: parseTokenRole(response) } : {}),
   };
 }
 
-function parseTokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
+function parseTokenRole(response: ResponseData): NonNullable<ExportedRole['token']> {
   return {
-    allowed: getStringListField(answer, 'allowed_policies'),
-    allowedGlobs: getStringListField(answer, 'allowed_policies_glob'),
-    disallowed: getStringListField(answer, 'disallowed_policies'),
-    disallowedGlobs: getStringListField(answer, 'disallowed_policies_glob'),
-    aliases: getStringListField(answer, 'allowed_entity_aliases'),
-    orphan: getBooleanField(answer, 'orphan'),
+    allowed: getStringListField(response, 'allowed_policies'),
+    allowedGlobs: getStringListField(response, 'allowed_policies_glob'),
+    disallowed: getStringListField(response, 'disallowed_policies'),
+    disallowedGlobs: getStringListField(response, 'disallowed_policies_glob'),
+    aliases: getStringListField(response, 'allowed_entity_aliases'),
+    orphan: getBooleanField(response, 'orphan'),
   };
 }
 
-function parseLoginConstraints(answer: ResponseData): Record<string, string[]> {
+function parseLoginConstraints(response: ResponseData): Record<string, string[]> {
   const bound: Record<string, string[]> = {};
   for (const key of BOUND_FIELDS) {
-    const values = getStringListField(answer, key);
+    const values = getStringListField(response, key);
     if (values.length > 0) bound[key] = values.sort();
   }
-  const certificate = getStringField(answer, 'certificate').trim();
+  const certificate = getStringField(response, 'certificate').trim();
   if (certificate !== '') {
     bound['certificate'] = [`sha256:${createHash('sha256').update(certificate).digest('hex')}`];
     bound['authority'] = [...listTrustedCas(certificate)];
   }
-  for (const [claim, values] of Object.entries(getMapOfListsField(answer, 'bound_claims')))
+  for (const [claim, values] of Object.entries(getMapOfListsField(response, 'bound_claims')))
     bound[`claim ${claim}`] = values.sort();
   return bound;
 }
@@ -178,15 +178,17 @@ export async function readPkiSigningCas(
   { path }: ExportedMount,
 ): Promise<readonly string[] | undefined> {
   const issuers = await reader.peek(namespace, `${path}issuers`, { list: 'true' });
-  const answers =
+  const responses =
     issuers === undefined
       ? [await reader.peek(namespace, `${path}cert/ca_chain`), await reader.peek(namespace, `${path}cert/ca`)]
       : await reader.each(getStringListField(issuers, 'keys'), (id) =>
           reader.peek(namespace, `${path}issuer/${id}/json`),
         );
-  if (answers.every((answer) => answer === undefined)) return issuers === undefined ? undefined : [];
-  const chains = answers.flatMap((answer) =>
-    answer === undefined ? [] : [getStringField(answer, 'certificate'), ...getStringListField(answer, 'ca_chain')],
+  if (responses.every((response) => response === undefined)) return issuers === undefined ? undefined : [];
+  const chains = responses.flatMap((response) =>
+    response === undefined
+      ? []
+      : [getStringField(response, 'certificate'), ...getStringListField(response, 'ca_chain')],
   );
   const certificates = chains.flatMap((text) => text.match(CERTIFICATE) ?? []);
   return [...new Set(certificates.flatMap((one) => identifyCertificate(one)?.signers ?? []))].sort();
@@ -216,10 +218,10 @@ function identifyJwtIssuer(config: ResponseData): readonly string[] {
 }
 
 function identifyKubernetesCluster(config: ResponseData): readonly string[] {
-  const authority = getStringField(config, 'kubernetes_ca_cert').trim();
-  return authority === ''
+  const caCertificate = getStringField(config, 'kubernetes_ca_cert').trim();
+  return caCertificate === ''
     ? toGlobalIssuerName(getStringField(config, 'kubernetes_host'))
-    : [`key:${sha256(authority)}`];
+    : [`key:${sha256(caCertificate)}`];
 }
 
 function toGlobalIssuerName(address: string): readonly string[] {

@@ -19,8 +19,8 @@ export function omitTokensOfDeletedEntities(
   tokens: readonly ExportedTokenMetadata[],
   { earlier, entities, isWhole }: EntitySnapshot,
 ): ExportedTokenMetadata[] {
-  const known = new Set(entities.flatMap(({ id, merged }) => [id, ...merged]));
+  const entityIds = new Set(entities.flatMap(({ id, merged }) => [id, ...merged]));
   return tokens.filter(
-    ({ accessor, entity }) => !isWhole || entity === undefined || known.has(entity) || !earlier.has(accessor),
+    ({ accessor, entity }) => !isWhole || entity === undefined || entityIds.has(entity) || !earlier.has(accessor),
   );
 }

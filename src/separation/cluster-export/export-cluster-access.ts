@@ -56,15 +56,15 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
   const id = requireClusterId(session, status);
   const reader = new ClusterExportReader(session, options.progress, signal);
   const scope = options.scope === '' ? '' : `${options.scope}/`;
-  const places = await findNamespaces(reader, scope);
+  const namespaceInfos = await findNamespaces(reader, scope);
   // List the tokens before any entity is read: see `omitTokensOfDeletedEntities`.
   const earlier = new Set<string>();
-  for (const { path } of places) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
+  for (const { path } of namespaceInfos) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
   const namespaces: ExportedNamespace[] = [];
   const tokens: ClusterPolicyExport['tokens'] = [];
-  for (const place of places) {
-    namespaces.push(await readNamespace(reader, place));
-    tokens.push(...(await readTokens(reader, place.path)));
+  for (const info of namespaceInfos) {
+    namespaces.push(await readNamespace(reader, info));
+    tokens.push(...(await readTokens(reader, info.path)));
   }
   const [audit, server] = scope === '' ? await readServer(reader) : [[], null];
   return {
@@ -101,21 +101,25 @@ function requireClusterId({ peer }: PeerSession, { clusterId: id }: SealStatus):
  * 404.
  */
 async function findNamespaces(reader: ClusterExportReader, scope: string): Promise<readonly NamespaceInfo[]> {
-  const found: NamespaceInfo[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
-  for (const parent of found) {
+  const namespaces: NamespaceInfo[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
+  for (const parent of namespaces) {
     // A sealed namespace does not list its children.
     if (parent.seal !== null && reader.unread.some(({ namespace }) => namespace === parent.path)) continue;
     const listed = (await reader.listAll(parent.path, listPath('listNamespaces'))) ?? {};
     const info = isRecord(listed['key_info']) ? listed['key_info'] : {};
     const children = await reader.each(getStringListField(listed, 'keys'), async (name): Promise<NamespaceInfo> => {
-      const own = name.replace(/\/$/, '');
-      const told = info[name];
-      const seal = await readNamespaceSeal(reader, parent.path, own);
-      return { path: `${parent.path}${own}/`, id: isRecord(told) ? getStringField(told, 'id') : '', seal };
+      const childName = name.replace(/\/$/, '');
+      const childInfo = info[name];
+      const seal = await readNamespaceSeal(reader, parent.path, childName);
+      return {
+        path: `${parent.path}${childName}/`,
+        id: isRecord(childInfo) ? getStringField(childInfo, 'id') : '',
+        seal,
+      };
     });
-    found.push(...children);
+    namespaces.push(...children);
   }
-  return found;
+  return namespaces;
 }
 
 /** Returns a namespace's seal, or null if it unseals with its parent (OpenBao 2.7 responds with 400 `not sealable`). */
@@ -124,12 +128,12 @@ async function readNamespaceSeal(
   parent: string,
   name: string,
 ): Promise<NamespaceInfo['seal']> {
-  const answer = await reader.readSeal(parent, readPath('readNamespaceSealStatus', { name }));
-  if (answer === undefined) return null;
+  const response = await reader.readSeal(parent, readPath('readNamespaceSealStatus', { name }));
+  if (response === undefined) return null;
   return {
-    type: getStringField(answer, 'type'),
-    shares: getCountField(answer, 'n'),
-    threshold: getCountField(answer, 't'),
+    type: getStringField(response, 'type'),
+    shares: getCountField(response, 'n'),
+    threshold: getCountField(response, 't'),
   };
 }
 
@@ -145,15 +149,15 @@ async function readNamespace(
     const trusts = await readTrustedJwtIssuers(reader, path, mount);
     return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
   });
-  const policies = await reader.readAll(path, listPath('listAclPolicies'), (answer, name) =>
+  const policies = await reader.readAll(path, listPath('listAclPolicies'), (response, name) =>
     // The root policy has no text, and is recognised by its name.
     name === 'root'
       ? undefined
       : {
           name,
-          text: getStringField(answer, 'policy'),
-          slashes: getBooleanFieldDefaultTrue(answer, 'allow_slashes_in_identity_templates'),
-          wildcards: getBooleanFieldDefaultTrue(answer, 'allow_wildcards_in_identity_templates'),
+          text: getStringField(response, 'policy'),
+          slashes: getBooleanFieldDefaultTrue(response, 'allow_slashes_in_identity_templates'),
+          wildcards: getBooleanFieldDefaultTrue(response, 'allow_wildcards_in_identity_templates'),
         },
   );
   const roles: ExportedNamespace['roles'] = [];
@@ -171,8 +175,8 @@ async function readNamespace(
   };
 }
 
-function parseMounts(answer: ResponseData | undefined): ExportedMount[] {
-  return Object.entries(answer ?? {}).flatMap(([path, mount]) => {
+function parseMounts(response: ResponseData | undefined): ExportedMount[] {
+  return Object.entries(response ?? {}).flatMap(([path, mount]) => {
     if (!path.endsWith('/') || !isRecord(mount)) return [];
     const options = Object.fromEntries(
       Object.entries(getStringMapField(mount, 'options')).filter(([key]) => key === 'version'),
@@ -208,33 +212,33 @@ function compareByPath(a: { readonly namespace: string; readonly path: string },
 }
 
 function readEntities(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedEntity[]> {
-  return reader.readAll(namespace, listPath('listEntities'), (answer) => ({
-    id: getStringField(answer, 'id'),
-    name: getStringField(answer, 'name'),
-    disabled: getBooleanField(answer, 'disabled'),
-    policies: getStringListField(answer, 'policies'),
-    metadata: getStringMapField(answer, 'metadata'),
-    aliases: getObjectListField(answer, 'aliases').map((alias) => ({
+  return reader.readAll(namespace, listPath('listEntities'), (response) => ({
+    id: getStringField(response, 'id'),
+    name: getStringField(response, 'name'),
+    disabled: getBooleanField(response, 'disabled'),
+    policies: getStringListField(response, 'policies'),
+    metadata: getStringMapField(response, 'metadata'),
+    aliases: getObjectListField(response, 'aliases').map((alias) => ({
       id: getStringField(alias, 'id'),
       name: getStringField(alias, 'name'),
       mountAccessor: getStringField(alias, 'mount_accessor'),
       metadata: getStringMapField(alias, 'metadata'),
       customMetadata: getStringMapField(alias, 'custom_metadata'),
     })),
-    merged: getStringListField(answer, 'merged_entity_ids'),
+    merged: getStringListField(response, 'merged_entity_ids'),
   }));
 }
 
 function readGroups(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedGroup[]> {
-  return reader.readAll(namespace, listPath('listGroups'), (answer) => ({
-    id: getStringField(answer, 'id'),
-    name: getStringField(answer, 'name'),
-    type: getStringField(answer, 'type') === 'external' ? ('external' as const) : ('internal' as const),
-    policies: getStringListField(answer, 'policies'),
-    metadata: getStringMapField(answer, 'metadata'),
-    entities: getStringListField(answer, 'member_entity_ids'),
-    groups: getStringListField(answer, 'member_group_ids'),
-    ...parseGroupAlias(answer['alias']),
+  return reader.readAll(namespace, listPath('listGroups'), (response) => ({
+    id: getStringField(response, 'id'),
+    name: getStringField(response, 'name'),
+    type: getStringField(response, 'type') === 'external' ? ('external' as const) : ('internal' as const),
+    policies: getStringListField(response, 'policies'),
+    metadata: getStringMapField(response, 'metadata'),
+    entities: getStringListField(response, 'member_entity_ids'),
+    groups: getStringListField(response, 'member_group_ids'),
+    ...parseGroupAlias(response['alias']),
   }));
 }
 
@@ -264,24 +268,24 @@ async function readTokens(reader: ClusterExportReader, namespace: string): Promi
   const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
     const path = writePath('tokenLookupAccessor');
-    const answer = await reader.look(namespace, path, { accessor }, 'invalid accessor');
-    if (answer === undefined) return undefined;
-    const meta = getStringMapField(answer, 'meta');
-    const role = getStringField(answer, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');
-    const entity = getStringField(answer, 'entity_id');
+    const response = await reader.look(namespace, path, { accessor }, 'invalid accessor');
+    if (response === undefined) return undefined;
+    const meta = getStringMapField(response, 'meta');
+    const role = getStringField(response, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');
+    const entity = getStringField(response, 'entity_id');
     return {
       accessor,
       namespace,
-      displayName: getStringField(answer, 'display_name'),
-      path: getStringField(answer, 'path'),
-      policies: getStringListField(answer, 'policies'),
-      identityPolicies: getStringListField(answer, 'identity_policies'),
-      externalPolicies: getMapOfListsField(answer, 'external_namespace_policies'),
+      displayName: getStringField(response, 'display_name'),
+      path: getStringField(response, 'path'),
+      policies: getStringListField(response, 'policies'),
+      identityPolicies: getStringListField(response, 'identity_policies'),
+      externalPolicies: getMapOfListsField(response, 'external_namespace_policies'),
       ...(entity === '' ? {} : { entity }),
       ...(role === '' ? {} : { role }),
-      type: getStringField(answer, 'type'),
-      ttl: getCountField(answer, 'ttl'),
-      uses: getCountField(answer, 'num_uses'),
+      type: getStringField(response, 'type'),
+      ttl: getCountField(response, 'ttl'),
+      uses: getCountField(response, 'num_uses'),
     };
   });
 }
@@ -339,8 +343,8 @@ export function renderAclPolicyForExportCommand(namespaces: readonly string[]): 
   const block = (title: string, prefix: string, rules: typeof EXPORT_POLICY_RULES): string =>
     [
       `# ${title}`,
-      ...rules.flatMap(([path, capabilities, why]) => [
-        ...(why === undefined ? [] : [`# ${why}`]),
+      ...rules.flatMap(([path, capabilities, comment]) => [
+        ...(comment === undefined ? [] : [`# ${comment}`]),
         `path "${prefix}${path}" { capabilities = [${capabilities.map((one) => `"${one}"`).join(', ')}] }`,
       ]),
     ].join('\n');

@@ -29,7 +29,7 @@ export class ClusterExportReader {
 
   /** Reads a path. Returns undefined if it does not exist or cannot be read; the latter is recorded in `unread`. */
   async read(namespace: string, path: string): Promise<ResponseData | undefined> {
-    return this.#ask(namespace, path, {});
+    return this.#request(namespace, path, {});
   }
 
   /**
@@ -40,29 +40,29 @@ export class ClusterExportReader {
     path: string,
     query: Readonly<Record<string, string>> = {},
   ): Promise<ResponseData | undefined> {
-    return this.#ask(namespace, path, query, { isQuiet: true });
+    return this.#request(namespace, path, query, { isQuiet: true });
   }
 
   async list(namespace: string, path: string): Promise<readonly string[]> {
-    const answer = await this.listAll(namespace, path);
-    return answer === undefined ? [] : getStringListField(answer, 'keys');
+    const response = await this.listAll(namespace, path);
+    return response === undefined ? [] : getStringListField(response, 'keys');
   }
 
   /** Like `list`, but returns the whole response, including `key_info`. */
   async listAll(namespace: string, path: string): Promise<ResponseData | undefined> {
-    return this.#ask(namespace, path, { list: 'true' });
+    return this.#request(namespace, path, { list: 'true' });
   }
 
   /** Lists a path and reads every item, skipping items that were deleted in the meantime. */
   async readAll<T>(
     namespace: string,
     path: string,
-    take: (answer: ResponseData, name: string) => T | undefined | Promise<T | undefined>,
+    parse: (response: ResponseData, name: string) => T | undefined | Promise<T | undefined>,
   ): Promise<T[]> {
     const names = await this.list(namespace, path);
     return this.each(names, async (name) => {
-      const answer = await this.read(namespace, `${path}/${name}`);
-      if (answer !== undefined) return take(answer, name);
+      const response = await this.read(namespace, `${path}/${name}`);
+      if (response !== undefined) return parse(response, name);
       this.incomplete.add(path);
       return undefined;
     });
@@ -74,26 +74,26 @@ export class ClusterExportReader {
 
   /** Sends a read-only POST. `gone` is the server's error text for an item that no longer exists. */
   async look(namespace: string, path: string, body: object, gone: string): Promise<ResponseData | undefined> {
-    return this.#ask(namespace, path, {}, { body, gone });
+    return this.#request(namespace, path, {}, { body, gone });
   }
 
   /** Reads a namespace's seal status. Returns undefined if it is not sealable (OpenBao 2.7 responds with 400). */
   async readSeal(namespace: string, path: string): Promise<ResponseData | undefined> {
-    return this.#ask(namespace, path, {}, { gone: 'not sealable' });
+    return this.#request(namespace, path, {}, { gone: 'not sealable' });
   }
 
   miss(namespace: string, path: string, why: string): void {
     this.unread.push({ namespace, path, why });
   }
 
-  async #ask(
+  async #request(
     namespace: string,
     path: string,
     query: Readonly<Record<string, string>>,
     { body, gone, isQuiet }: { readonly body?: object; readonly gone?: string; readonly isQuiet?: true } = {},
   ): Promise<ResponseData | undefined> {
     const options = { query, ...omitUndefined({ signal: this.#signal }) };
-    const reply = await this.#in(namespace)
+    const response = await this.#sessionFor(namespace)
       .request(body === undefined ? 'GET' : 'POST', path, body, { ...options, repeatable: true })
       .catch((error: unknown) => {
         // A sealed namespace cannot be read, but its content is accessible again once it is unsealed: record it as
@@ -102,29 +102,29 @@ export class ClusterExportReader {
         throw error;
       });
     this.#progress((this.#count += 1));
-    if (isQuorateError(reply)) {
+    if (isQuorateError(response)) {
       if (isQuiet === true) return undefined;
       this.miss(
         namespace,
         path,
-        reply.code === 'sealed' ? describeStatus(503) : 'the path is not valid in an API request',
+        response.code === 'sealed' ? describeStatus(503) : 'the path is not valid in an API request',
       );
       return undefined;
     }
     // An endpoint that this version lacks counts as nonexistent.
-    if (reply.status === 404 || reply.status === 405) return undefined;
-    if (gone !== undefined && reply.errors.some((line) => line.includes(gone))) return undefined;
-    const data = unwrapResponseData(reply.body);
-    if (reply.status === 200 && isRecord(data)) return data;
+    if (response.status === 404 || response.status === 405) return undefined;
+    if (gone !== undefined && response.errors.some((line) => line.includes(gone))) return undefined;
+    const data = unwrapResponseData(response.body);
+    if (response.status === 200 && isRecord(data)) return data;
     if (isQuiet === true) return undefined;
-    this.miss(namespace, path, describeStatus(reply.status));
+    this.miss(namespace, path, describeStatus(response.status));
     return undefined;
   }
 
-  #in(namespace: string): PeerSession {
-    const known = this.#sessions.get(namespace) ?? this.#session.inNamespace(namespace.replace(/\/$/, ''));
-    this.#sessions.set(namespace, known);
-    return known;
+  #sessionFor(namespace: string): PeerSession {
+    const session = this.#sessions.get(namespace) ?? this.#session.inNamespace(namespace.replace(/\/$/, ''));
+    this.#sessions.set(namespace, session);
+    return session;
   }
 }
 
@@ -137,49 +137,49 @@ function describeStatus(status: number): string {
 
 export type ResponseData = Readonly<Record<string, unknown>>;
 
-export function getStringField(answer: ResponseData, key: string): string {
-  const value = answer[key];
+export function getStringField(response: ResponseData, key: string): string {
+  const value = response[key];
   return typeof value === 'string' ? value : '';
 }
 
 /** Returns a list of strings. Servers may send an empty list as null, and some lists as a comma-separated string. */
-export function getStringListField(answer: ResponseData, key: string): string[] {
-  const value = answer[key];
+export function getStringListField(response: ResponseData, key: string): string[] {
+  const value = response[key];
   if (typeof value === 'string') return value === '' ? [] : value.split(',').map((one) => one.trim());
   return Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
 }
 
-export function getBooleanField(answer: ResponseData, key: string): boolean {
-  return answer[key] === true;
+export function getBooleanField(response: ResponseData, key: string): boolean {
+  return response[key] === true;
 }
 
 /**
  * Returns true unless the field is false. HashiCorp Vault, and OpenBao before 2.6, omit these fields and allow the
  * feature.
  */
-export function getBooleanFieldDefaultTrue(answer: ResponseData, key: string): boolean {
-  return answer[key] !== false;
+export function getBooleanFieldDefaultTrue(response: ResponseData, key: string): boolean {
+  return response[key] !== false;
 }
 
-export function getCountField(answer: ResponseData, key: string): number {
-  const value = answer[key];
+export function getCountField(response: ResponseData, key: string): number {
+  const value = response[key];
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : 0;
 }
 
-export function getStringMapField(answer: ResponseData, key: string): Record<string, string> {
-  const value = answer[key];
+export function getStringMapField(response: ResponseData, key: string): Record<string, string> {
+  const value = response[key];
   if (!isRecord(value)) return {};
   return Object.fromEntries(Object.entries(value).filter((one): one is [string, string] => typeof one[1] === 'string'));
 }
 
-export function getMapOfListsField(answer: ResponseData, key: string): Record<string, string[]> {
-  const value = answer[key];
+export function getMapOfListsField(response: ResponseData, key: string): Record<string, string[]> {
+  const value = response[key];
   return isRecord(value)
     ? Object.fromEntries(Object.keys(value).map((one) => [one, getStringListField(value, one)]))
     : {};
 }
 
-export function getObjectListField(answer: ResponseData, key: string): readonly ResponseData[] {
-  const value = answer[key];
+export function getObjectListField(response: ResponseData, key: string): readonly ResponseData[] {
+  const value = response[key];
   return Array.isArray(value) ? value.filter(isRecord) : [];
 }

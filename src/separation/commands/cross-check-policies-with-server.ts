@@ -15,19 +15,19 @@ import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.
 export async function crossCheckWithTemporaryServer(
   context: CommandContext,
   exports: readonly ClusterPolicyExport[],
-  questions: readonly CapabilityQuery[],
+  queries: readonly CapabilityQuery[],
 ): Promise<CapabilityComparison> {
   return context.output.progress('checking the policies with a temporary server', async () => {
     const flavours = [...new Set(exports.map(({ flavour }) => flavour))];
-    const all: CapabilityComparison[] = [];
+    const comparisons: CapabilityComparison[] = [];
     for (const flavour of flavours) {
-      const those = exports.filter((one) => one.flavour === flavour);
-      const about = questions.filter(({ world }) => world.export.flavour === flavour);
-      all.push(await crossCheckFlavour(context, flavour, those, about));
+      const flavourExports = exports.filter((one) => one.flavour === flavour);
+      const flavourQueries = queries.filter(({ world }) => world.export.flavour === flavour);
+      comparisons.push(await crossCheckFlavour(context, flavour, flavourExports, flavourQueries));
     }
     return {
-      asked: all.reduce((sum, { asked }) => sum + asked, 0),
-      disagreements: all.flatMap(({ disagreements }) => disagreements),
+      asked: comparisons.reduce((sum, { asked }) => sum + asked, 0),
+      disagreements: comparisons.flatMap(({ disagreements }) => disagreements),
     };
   });
 }
@@ -36,7 +36,7 @@ async function crossCheckFlavour(
   context: CommandContext,
   flavour: ClusterPolicyExport['flavour'],
   exports: readonly ClusterPolicyExport[],
-  questions: readonly CapabilityQuery[],
+  queries: readonly CapabilityQuery[],
 ): Promise<CapabilityComparison> {
   const { signal } = context;
   const [{ startThrowawayCluster }, { compareCapabilitiesWithServer }, programs] = await Promise.all([
@@ -54,7 +54,7 @@ async function crossCheckFlavour(
       const session = await initialiseAndUnsealPeer(peer, signal);
       try {
         await assertSameServerVersion(peer, exports);
-        return await compareCapabilitiesWithServer(session, questions);
+        return await compareCapabilitiesWithServer(session, queries);
       } finally {
         session.close();
       }
@@ -68,11 +68,11 @@ async function crossCheckFlavour(
 
 async function assertSameServerVersion(peer: Peer, exports: readonly ClusterPolicyExport[]): Promise<void> {
   const { version, flavour } = await peer.sealStatus();
-  const other = exports.find((one) => one.version !== version || one.flavour !== flavour);
-  if (other === undefined) return;
+  const mismatched = exports.find((one) => one.version !== version || one.flavour !== flavour);
+  if (mismatched === undefined) return;
   throw new QuorateError(
     'server-unsupported',
-    `${other.cluster} runs ${other.flavour} ${other.version}, but this machine has ${flavour} ${version}`,
+    `${mismatched.cluster} runs ${mismatched.flavour} ${mismatched.version}, but this machine has ${flavour} ${version}`,
     {
       hint: `Install the same version, and set ${flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT'} to its path.`,
     },

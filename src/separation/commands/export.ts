@@ -56,17 +56,17 @@ export const command = defineCommand({
     const [scope] = scopes;
     const cluster = await context.cluster({ ...choice, ...omitUndefined({ namespace: scope }) });
     const output = resolve(context.cwd, values.output ?? `${cluster.name}.separation.json`);
-    const made = await fetchExport(context, cluster);
-    const files = await writeExportFiles(context, made, output, values.key);
-    printExportSummary(context, made, files);
-    return made.unread.length === 0 ? EXIT.done : EXIT.unverified;
+    const exported = await fetchExport(context, cluster);
+    const files = await writeExportFiles(context, exported, output, values.key);
+    printExportSummary(context, exported, files);
+    return exported.unread.length === 0 ? EXIT.done : EXIT.unverified;
   },
 });
 
 async function fetchExport(context: CommandContext, cluster: ConnectedCluster): Promise<ClusterPolicyExport> {
-  const held = context.heldLogin(cluster);
+  const cachedLogin = context.heldLogin(cluster);
   try {
-    const { session } = await context.atLeader(cluster.peers, held.login);
+    const { session } = await context.atLeader(cluster.peers, cachedLogin.login);
     const { exportClusterAccess } = await import('../cluster-export/export-cluster-access.ts');
     try {
       return await context.output.progress(`reading ${cluster.name}`, (update) =>
@@ -83,7 +83,8 @@ async function fetchExport(context: CommandContext, cluster: ConnectedCluster): 
       session.close();
     }
   } finally {
-    for (const left of await held.end()) context.output.warn(`this Vault token may still be valid: ${left}`);
+    for (const unrevoked of await cachedLogin.end())
+      context.output.warn(`this Vault token may still be valid: ${unrevoked}`);
   }
 }
 
@@ -96,7 +97,7 @@ interface Files {
 /** Writes the export and its signature. It signs first, so that a signing failure leaves no unsigned export. */
 async function writeExportFiles(
   context: CommandContext,
-  made: ClusterPolicyExport,
+  exported: ClusterPolicyExport,
   output: string,
   key: string | undefined,
 ): Promise<Files> {
@@ -106,7 +107,7 @@ async function writeExportFiles(
       import('../../core/files/files.ts'),
       import('node:crypto'),
     ]);
-  const bytes = new TextEncoder().encode(serialiseClusterPolicyExport(made));
+  const bytes = new TextEncoder().encode(serialiseClusterPolicyExport(exported));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {
     await writeNewFile(output, bytes);
@@ -131,8 +132,8 @@ const SINGULAR = {
   tokens: 'token',
 } as const;
 
-function printExportSummary({ output, cwd }: CommandContext, made: ClusterPolicyExport, files: Files): void {
-  const { namespaces, tokens, unread } = made;
+function printExportSummary({ output, cwd }: CommandContext, exported: ClusterPolicyExport, files: Files): void {
+  const { namespaces, tokens, unread } = exported;
   const counts: Readonly<Record<keyof typeof SINGULAR, number>> = {
     namespaces: namespaces.length,
     policies: sum(namespaces, (one) => one.policies),
@@ -141,8 +142,8 @@ function printExportSummary({ output, cwd }: CommandContext, made: ClusterPolicy
     groups: sum(namespaces, (one) => one.groups),
     tokens: tokens.length,
   };
-  output.result({ cluster: made.cluster, clusterId: made.clusterId, ...files, counted: counts, unread }, () => [
-    `${made.cluster}: ${Object.entries(counts)
+  output.result({ cluster: exported.cluster, clusterId: exported.clusterId, ...files, counted: counts, unread }, () => [
+    `${exported.cluster}: ${Object.entries(counts)
       .map(([what, count]) => formatCount(count, SINGULAR[what as keyof typeof SINGULAR], what))
       .join(', ')}`,
     ...unread.slice(0, 20).map(({ namespace, path, why }) => `  unread  ${namespace}${path}: ${why}`),
@@ -156,6 +157,6 @@ function printExportSummary({ output, cwd }: CommandContext, made: ClusterPolicy
   ]);
 }
 
-function sum<T>(items: readonly T[], of: (item: T) => readonly unknown[]): number {
-  return items.reduce((total, item) => total + of(item).length, 0);
+function sum<T>(items: readonly T[], select: (item: T) => readonly unknown[]): number {
+  return items.reduce((total, item) => total + select(item).length, 0);
 }

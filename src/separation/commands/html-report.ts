@@ -10,7 +10,7 @@ import {
 } from '../../core/html.ts';
 import {
   groupSimilarBreaches,
-  type ShareSeparationCoverageGap,
+  type SeparationProofGap,
   type ShareSeparationProof,
   type AccessMatrixRow,
 } from '../access-analysis/findings.ts';
@@ -82,16 +82,16 @@ const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destro
 function renderWalletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: ShareSeparationProof): Html {
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
-    const found = reach.find((one) => one.wallet === name && one.node === node);
-    if (found === undefined) return '–';
-    const words = found.powers.map((power) => ACCESS_LABELS[power]).join(', ');
-    return found.direct ? words : `${words} (in several steps)`;
+    const access = reach.find((one) => one.wallet === name && one.node === node);
+    if (access === undefined) return '–';
+    const words = access.powers.map((power) => ACCESS_LABELS[power]).join(', ');
+    return access.direct ? words : `${words} (in several steps)`;
   };
   const shown = [
     ...reaching.filter(({ breach }) => breach),
     ...reaching.filter(({ breach }) => !breach).slice(0, MAX_ROWS_WITHOUT_BREACH),
   ];
-  const more = reaching.length - shown.length;
+  const omitted = reaching.length - shown.length;
   const clusters = nodes.map((node) => `${node.name} (on ${node.cluster})`);
   return safeHtml`<p>${threshold} of ${nodes.length} shares reconstruct the key. Access to each share:</p>
     ${
@@ -106,7 +106,7 @@ function renderWalletTable({ name, threshold, nodes }: WalletShareLayout, { rows
             ]),
           )
     }
-    ${more > 0 ? safeHtml`<p>And ${more} more without a breach.</p> ` : undefined}`;
+    ${omitted > 0 ? safeHtml`<p>And ${omitted} more without a breach.</p> ` : undefined}`;
 }
 
 function renderCustodians(name: string, { custodians, smallestSets }: ShareSeparationProof): Html {
@@ -146,11 +146,11 @@ function renderList<T>(items: readonly T[], render: (item: T) => Html): Html | u
   return items.length === 0 ? undefined : safeHtml`${items.map(render)}`;
 }
 
-function renderGapTable(doubts: readonly ShareSeparationCoverageGap[]): Html | undefined {
-  if (doubts.length === 0) return undefined;
+function renderGapTable(gaps: readonly SeparationProofGap[]): Html | undefined {
+  if (gaps.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Problem', 'Fix'],
-    doubts.map(({ cluster, what, mend }) => [cluster, what, mend]),
+    gaps.map(({ cluster, what, mend }) => [cluster, what, mend]),
   );
 }
 

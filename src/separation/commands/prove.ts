@@ -20,7 +20,7 @@ import {
   type ClusterPolicyExport,
 } from '../cluster-policy-export-schema.ts';
 import type {
-  ShareSeparationCoverageGap,
+  SeparationProofGap,
   ShareSeparationReportNote,
   ShareSeparationProof,
 } from '../access-analysis/findings.ts';
@@ -85,29 +85,30 @@ export const command = defineCommand({
     const oldest = values.oldest === undefined ? undefined : parseDurationOption('oldest', values.oldest, '12h or 7d');
     const config = await requireWalletConfig(context, values.wallet);
     const topology = await loadTopology(config, values.wallet);
-    const allowed = signers === undefined ? undefined : resolve(context.cwd, signers);
-    const { exports, doubts } = await readExports(context, files, allowed);
-    const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
-    const { proof, comparison } = await runProof(context, topology, exports, server);
+    const allowedSignersFile = signers === undefined ? undefined : resolve(context.cwd, signers);
+    const { exports, doubts } = await readExports(context, files, allowedSignersFile);
+    const crossCheckMode =
+      values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
+    const { proof, comparison } = await runProof(context, topology, exports, crossCheckMode);
     const { checkPolicyExportAges } = await import('../access-analysis/policy-export-completeness.ts');
     const ages = checkPolicyExportAges(
       exports.map((one) => one.export),
       Date.now(),
       oldest,
     );
-    const whole = withFindings(
+    const fullProof = withFindings(
       proof,
       [...doubts, ...ages.doubts],
-      [...ages.notes, ...(allowed === undefined ? [SIGNATURES_UNCHECKED] : [])],
+      [...ages.notes, ...(allowedSignersFile === undefined ? [SIGNATURES_UNCHECKED] : [])],
     );
     if (values.output !== undefined) {
       const [{ renderSeparationHtml }, { writeNewFile }] = await Promise.all([
         import('./html-report.ts'),
         import('../../core/files/files.ts'),
       ]);
-      await writeNewFile(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
+      await writeNewFile(resolve(context.cwd, values.output), renderSeparationHtml(fullProof, topology, exports));
     }
-    return printProof(context, topology, whole, exports, comparison);
+    return printProof(context, topology, fullProof, exports, comparison);
   },
 });
 
@@ -127,26 +128,32 @@ async function runProof(
   context: CommandContext,
   topology: WalletTopology,
   exports: readonly LoadedClusterPolicyExport[],
-  server: 'must' | 'may' | 'no',
+  crossCheckMode: 'must' | 'may' | 'no',
 ): Promise<{ readonly proof: ShareSeparationProof; readonly comparison?: CapabilityComparison }> {
   const [{ proveShareSeparation }, { simulateBreachFixes }] = await Promise.all([
     import('../access-analysis/check-share-separation.ts'),
     import('../access-analysis/simulate-fixes.ts'),
   ]);
-  const read = exports.map((one) => one.export);
-  if (server === 'no') return { proof: simulateBreachFixes(proveShareSeparation(topology, read), topology, read) };
+  const clusterExports = exports.map((one) => one.export);
+  if (crossCheckMode === 'no')
+    return { proof: simulateBreachFixes(proveShareSeparation(topology, clusterExports), topology, clusterExports) };
   const { collectCrossCheckQueries } = await import('../compare-capabilities-with-server.ts');
-  const questions = collectCrossCheckQueries(topology);
-  const options = { onProbe: questions.take };
-  const proof = simulateBreachFixes(proveShareSeparation(topology, read, options), topology, read, options);
-  const all: readonly CapabilityQuery[] = questions.all();
-  const comparison = await tryCrossCheck(context, read, all, server === 'must');
+  const queries = collectCrossCheckQueries(topology);
+  const options = { onProbe: queries.take };
+  const proof = simulateBreachFixes(
+    proveShareSeparation(topology, clusterExports, options),
+    topology,
+    clusterExports,
+    options,
+  );
+  const all: readonly CapabilityQuery[] = queries.all();
+  const comparison = await tryCrossCheck(context, clusterExports, all, crossCheckMode === 'must');
   if ('why' in comparison) {
     const what = `the policies were not checked with a server: ${comparison.why}`;
     return { proof: { ...proof, notes: [...proof.notes, { code: 'server-not-asked', what }] } };
   }
   const disagreements = comparison.disagreements.map(
-    ({ cluster, policies, path, ours, theirs }): ShareSeparationCoverageGap => ({
+    ({ cluster, policies, path, ours, theirs }): SeparationProofGap => ({
       code: 'engines-disagree',
       cluster,
       what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
@@ -162,18 +169,18 @@ const MAX_CROSS_CHECKED_POLICY_SETS = 500;
 async function tryCrossCheck(
   context: CommandContext,
   exports: readonly ClusterPolicyExport[],
-  questions: readonly CapabilityQuery[],
-  must: boolean,
+  queries: readonly CapabilityQuery[],
+  isRequired: boolean,
 ): Promise<CapabilityComparison | { readonly why: string }> {
   const { crossCheckWithTemporaryServer } = await import('./cross-check-policies-with-server.ts');
-  if (must) return crossCheckWithTemporaryServer(context, exports, questions);
-  if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
+  if (isRequired) return crossCheckWithTemporaryServer(context, exports, queries);
+  if (queries.length > MAX_CROSS_CHECKED_POLICY_SETS) {
     return {
-      why: `there are too many distinct sets of policies (${questions.length}) to check by default; use --check-with-server to check them all`,
+      why: `there are too many distinct sets of policies (${queries.length}) to check by default; use --check-with-server to check them all`,
     };
   }
   try {
-    return await crossCheckWithTemporaryServer(context, exports, questions);
+    return await crossCheckWithTemporaryServer(context, exports, queries);
   } catch (error) {
     rethrowUnexpected(error);
     return { why: error.message };
@@ -187,7 +194,7 @@ const SIGNATURES_UNCHECKED: ShareSeparationReportNote = {
 
 function withFindings(
   proof: ShareSeparationProof,
-  doubts: readonly ShareSeparationCoverageGap[],
+  doubts: readonly SeparationProofGap[],
   notes: readonly ShareSeparationReportNote[],
 ): ShareSeparationProof {
   return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
@@ -251,23 +258,23 @@ async function readExports(
   allowedSigners: string | undefined,
 ): Promise<{
   readonly exports: readonly LoadedClusterPolicyExport[];
-  readonly doubts: readonly ShareSeparationCoverageGap[];
+  readonly doubts: readonly SeparationProofGap[];
 }> {
   const exports: LoadedClusterPolicyExport[] = [];
-  const doubts: ShareSeparationCoverageGap[] = [];
+  const doubts: SeparationProofGap[] = [];
   for (const file of files) {
     const path = resolve(context.cwd, file);
     const bytes = await readFileWithLimit(path, MAX_POLICY_EXPORT_BYTES);
-    const one = {
+    const loaded = {
       file: path,
       sha256: createHash('sha256').update(bytes).digest('hex'),
       export: parseClusterPolicyExport(decodeText(bytes, path), basename(path)),
     };
     const signedBy =
       allowedSigners === undefined ? undefined : await findExportSigner(context, path, bytes, allowedSigners);
-    exports.push({ ...one, ...omitUndefined({ signedBy }) });
+    exports.push({ ...loaded, ...omitUndefined({ signedBy }) });
     if (allowedSigners === undefined || signedBy !== undefined) continue;
-    const { cluster } = one.export;
+    const { cluster } = loaded.export;
     const what = `the policy export of ${cluster} is not signed by any of the allowed signers`;
     doubts.push({
       code: 'export-unsigned',
@@ -290,7 +297,7 @@ async function findExportSigner(
   const { sshKeygen } = await context.programs();
   const { signal } = context;
   for (const identity of await sshKeygen.findPrincipals({ allowedSigners, signature, signal })) {
-    const asked = {
+    const request = {
       allowedSigners,
       identity,
       namespace: POLICY_EXPORT_SSH_SIGNATURE_NAMESPACE,
@@ -298,7 +305,7 @@ async function findExportSigner(
       bytes,
       signal,
     };
-    if ((await sshKeygen.verify(asked)).ok) return identity;
+    if ((await sshKeygen.verify(request)).ok) return identity;
   }
   return undefined;
 }
@@ -321,7 +328,7 @@ async function loadTopology({ wallets, clusters, people }: Config, wallet?: stri
       name,
       threshold,
       acceptSharedRoot,
-      nodes: Object.entries(nodes).map(([node, described]) => toNodeShareLocation(name, node, described)),
+      nodes: Object.entries(nodes).map(([node, nodeConfig]) => toNodeShareLocation(name, node, nodeConfig)),
     })),
     custodians: custodians.flat(),
     people,
@@ -359,16 +366,16 @@ async function loadSealCustodians(
   cluster: string,
   { roster, namespaces }: ClusterConfig,
 ): Promise<readonly SealCustodians[]> {
-  const named = [
+  const rosterFiles = [
     ...(roster === undefined ? [] : [{ namespace: '', roster }]),
     ...namespaces.flatMap((one) =>
       one.roster === undefined ? [] : [{ namespace: `${one.path}/`, roster: one.roster }],
     ),
   ];
-  if (named.length === 0) return [];
+  if (rosterFiles.length === 0) return [];
   const { loadRoster } = await import('../../ceremony/roster/roster.ts');
   return Promise.all(
-    named.map(async ({ namespace, roster: file }): Promise<SealCustodians> => {
+    rosterFiles.map(async ({ namespace, roster: file }): Promise<SealCustodians> => {
       const { threshold, shares, 'cluster-id': clusterId } = await loadRoster(file);
       return {
         cluster,

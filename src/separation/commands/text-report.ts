@@ -2,7 +2,7 @@ import { formatCount, wrapWithHangingIndent, formatTable, wrapLines } from '../.
 import {
   groupSimilarBreaches,
   type ShareSeparationBreach,
-  type ShareSeparationCoverageGap,
+  type SeparationProofGap,
   type ShareSeparationProof,
   type AccessMatrixRow,
 } from '../access-analysis/findings.ts';
@@ -32,7 +32,7 @@ export function formatSeparationProof(
       ...(others === undefined ? [] : wrapLines(`the same applies to ${others}`, LINE_WIDTH_COLUMNS, '  ')),
       '',
     ]),
-    ...formatTruncatedList(proof.doubts, (doubt) => formatGap(doubt, paint)),
+    ...formatTruncatedList(proof.doubts, (gap) => formatGap(gap, paint)),
     ...(proof.doubts.length === 0 ? [] : ['']),
     ...formatNotes(proof),
     formatVerdict(proof, paint),
@@ -44,29 +44,29 @@ function formatWallet(
   { rows, breaches }: ShareSeparationProof,
   paint: TextColours,
 ): string[] {
-  const guilty = new Set(breaches.filter(({ wallet }) => wallet === name).map(({ who }) => who));
+  const breaching = new Set(breaches.filter(({ wallet }) => wallet === name).map(({ who }) => who));
   const lines = [`${paint.strong(name)}: ${threshold} of ${nodes.length} shares reconstruct the key`, ''];
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const shown = [
-    ...reaching.filter(({ who }) => guilty.has(who)),
-    ...reaching.filter(({ who }) => !guilty.has(who)).slice(0, MAX_LISTED_ITEMS),
+    ...reaching.filter(({ who }) => breaching.has(who)),
+    ...reaching.filter(({ who }) => !breaching.has(who)).slice(0, MAX_LISTED_ITEMS),
   ];
   if (shown.length === 0) return [...lines, 'no identity can access a share', ''];
-  for (const some of groupNodeColumns(
+  for (const columns of groupNodeColumns(
     nodes.map((node) => node.name),
     shown,
     name,
   )) {
-    const head = ['', ...some];
+    const head = ['', ...columns];
     const table = shown.map((row) => [
       truncateName(row.who),
-      ...some.map((node) => formatAccessCell(row, name, node)),
-      guilty.has(row.who) ? paint.bad('BREACH') : '',
+      ...columns.map((node) => formatAccessCell(row, name, node)),
+      breaching.has(row.who) ? paint.bad('BREACH') : '',
     ]);
     lines.push(...formatTable(table, head), '');
   }
-  const more = reaching.length - shown.length;
-  return more > 0 ? [...lines, `and ${more} more identities that do not breach the separation`, ''] : lines;
+  const omitted = reaching.length - shown.length;
+  return omitted > 0 ? [...lines, `and ${omitted} more identities that do not breach the separation`, ''] : lines;
 }
 
 function formatCustodians(name: string, { custodians, smallestSets }: ShareSeparationProof): string[] {
@@ -93,14 +93,14 @@ function formatCustodians(name: string, { custodians, smallestSets }: ShareSepar
 
 /** Splits the nodes into groups whose columns fit next to the names. */
 function groupNodeColumns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wallet: string): string[][] {
-  const first = Math.max(...rows.map(({ who }) => truncateName(who).length));
+  const nameWidth = Math.max(...rows.map(({ who }) => truncateName(who).length));
   const groups: string[][] = [];
   let used = LINE_WIDTH_COLUMNS + 1;
   for (const node of nodes) {
     const width = Math.max(node.length, ...rows.map((row) => formatAccessCell(row, wallet, node).length)) + 3;
     if (used + width > LINE_WIDTH_COLUMNS) {
       groups.push([]);
-      used = first + 9;
+      used = nameWidth + 9;
     }
     groups.at(-1)?.push(node);
     used += width;
@@ -110,11 +110,11 @@ function groupNodeColumns(nodes: readonly string[], rows: readonly AccessMatrixR
 
 /** Formats a table cell: `read` for direct access, `via read write` for access in several steps. */
 function formatAccessCell({ reach }: AccessMatrixRow, wallet: string, node: string): string {
-  const found = reach.find((one) => one.wallet === wallet && one.node === node);
-  if (found === undefined) return '-';
-  const words = found.powers.map((power) => (power === 'overwrite' ? 'write' : power));
+  const access = reach.find((one) => one.wallet === wallet && one.node === node);
+  if (access === undefined) return '-';
+  const words = access.powers.map((power) => (power === 'overwrite' ? 'write' : power));
   const all = words.length === 3 ? 'all' : words.join(' ');
-  return found.direct ? all : `via ${all}`;
+  return access.direct ? all : `via ${all}`;
 }
 
 function formatBreach({ code, what, ways, mend }: ShareSeparationBreach, paint: TextColours): string[] {
@@ -123,15 +123,15 @@ function formatBreach({ code, what, ways, mend }: ShareSeparationBreach, paint: 
     ...ways.flatMap(({ cluster, node, principal, steps }) => [
       `  ${node} on ${cluster}, as ${principal}:`,
       ...steps.flatMap(({ text, policy, line }) => {
-        const where = policy === undefined ? '' : ` (policy ${policy}${line === undefined ? '' : `, line ${line}`})`;
-        return wrapLines(`${text}${where}`, LINE_WIDTH_COLUMNS, '    ');
+        const source = policy === undefined ? '' : ` (policy ${policy}${line === undefined ? '' : `, line ${line}`})`;
+        return wrapLines(`${text}${source}`, LINE_WIDTH_COLUMNS, '    ');
       }),
     ]),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
   ];
 }
 
-function formatGap({ code, what, mend }: ShareSeparationCoverageGap, paint: TextColours): string[] {
+function formatGap({ code, what, mend }: SeparationProofGap, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
@@ -157,17 +157,17 @@ function formatNotes({ notes }: ShareSeparationProof): string[] {
 }
 
 function formatTruncatedList<T>(items: readonly T[], render: (item: T) => string[]): string[] {
-  const more = items.length - MAX_LISTED_ITEMS;
-  return [...items.slice(0, MAX_LISTED_ITEMS).flatMap(render), ...(more > 0 ? [`and ${more} more`] : [])];
+  const omitted = items.length - MAX_LISTED_ITEMS;
+  return [...items.slice(0, MAX_LISTED_ITEMS).flatMap(render), ...(omitted > 0 ? [`and ${omitted} more`] : [])];
 }
 
 function formatVerdict({ breaches, doubts, principals }: ShareSeparationProof, paint: TextColours): string {
-  const looked = `${formatCount(principals, 'principal', 'principals')} checked`;
+  const checked = `${formatCount(principals, 'principal', 'principals')} checked`;
   if (breaches.length > 0)
-    return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${looked}`;
+    return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${checked}`;
   if (doubts.length > 0)
-    return `${paint.warn('not proved')}: ${formatCount(doubts.length, 'item was', 'items were')} not read; ${looked}`;
-  return `${paint.good('separated')}: no identity can access too many shares; ${looked}`;
+    return `${paint.warn('not proved')}: ${formatCount(doubts.length, 'item was', 'items were')} not read; ${checked}`;
+  return `${paint.good('separated')}: no identity can access too many shares; ${checked}`;
 }
 
 function truncateName(name: string): string {

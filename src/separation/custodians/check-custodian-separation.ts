@@ -16,18 +16,18 @@ import { type ShareReaders, findSmallestColludingSet } from './smallest-colludin
 /**
  * Checks the seal and backup custodians of all wallets against each other, and against the principals that can read
  * shares.
- * @param known the names of all entities, including those that reach no share.
+ * @param entityProfiles the names of all entities, including those that reach no share.
  */
 export function checkCustodianSeparation(
   topology: WalletTopology,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  models: ReadonlyMap<string, ClusterAccessModel>,
   persons: readonly PersonWithPrincipals[],
-  known: readonly IdentityProfile[],
+  entityProfiles: readonly IdentityProfile[],
 ): Pick<ShareSeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
   const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
-  const identities = new CustodianIdentityResolver(topology, [...known, ...logins]);
+  const identities = new CustodianIdentityResolver(topology, [...entityProfiles, ...logins]);
   const results = topology.wallets.map((wallet) => {
-    const quorums = listCustodianQuorums(wallet, topology, worlds);
+    const quorums = listCustodianQuorums(wallet, topology, models);
     const custody = quorums.map((quorum) => toAccess(quorum, identities));
     const readers = listReaders(wallet, persons, identities);
     const smallest = findSmallestColludingSet(wallet.name, wallet.threshold, [...custody, ...readers]);
@@ -67,12 +67,14 @@ function listReaders(
   identities: CustodianIdentityResolver,
 ): readonly ShareReaders[] {
   const people = persons.flatMap(({ name, parts }, index) => {
-    const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
-    if (whom === undefined) return [];
+    const profile = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
+    if (profile === undefined) return [];
     const reads = parts
       .flatMap(({ ways }) => ways)
       .filter(({ node, power }) => node.wallet === wallet.name && power === 'read');
-    return [{ id: identities.identifyLogin(whom) ?? `role ${index}`, name, nodes: reads.map(({ node }) => node.node) }];
+    return [
+      { id: identities.identifyLogin(profile) ?? `role ${index}`, name, nodes: reads.map(({ node }) => node.node) },
+    ];
   });
   return wallet.nodes.map(({ name: node }) => ({
     node,

@@ -37,8 +37,8 @@ export class CustodianIdentityResolver {
 }
 
 function describeCustodian({ name, keys }: ConfiguredCustodianIdentity): IdentityProfile {
-  const whom = identifyPerson(listSpellings(name));
-  return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
+  const profile = identifyPerson(listSpellings(name));
+  return { ...profile, names: [...(profile.names ?? []), ...keys.map((key) => `key ${key}`)] };
 }
 
 /** Backups treat `Ann Example` and `ann-example` as one custodian, so the proof does too. */

@@ -25,23 +25,23 @@ export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'clu
 /** Returns the name of the innermost seal that protects a node's KV store. */
 export function findSealForNode(
   { cluster, namespace }: NodeShareLocation,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  models: ReadonlyMap<string, ClusterAccessModel>,
 ): string {
-  const inside = worlds
+  const innermost = models
     .get(cluster)
     ?.export.namespaces.findLast(({ path, seal }) => path !== '' && seal !== null && namespace.startsWith(path));
-  return formatSealName({ cluster, namespace: inside?.path ?? '' });
+  return formatSealName({ cluster, namespace: innermost?.path ?? '' });
 }
 
 /** Lists each node's seal quorum, if its roster is known, and its backup quorum, if it has one. */
 export function listCustodianQuorums(
   { nodes }: WalletShareLayout,
   { custodians }: WalletTopology,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  models: ReadonlyMap<string, ClusterAccessModel>,
 ): readonly CustodianQuorum[] {
-  return nodes.flatMap((described): readonly CustodianQuorum[] => {
-    const { name: node, backup } = described;
-    const source = findSealForNode(described, worlds);
+  return nodes.flatMap((location): readonly CustodianQuorum[] => {
+    const { name: node, backup } = location;
+    const source = findSealForNode(location, models);
     const seal = custodians.find((one) => formatSealName(one) === source);
     return [
       ...(seal === undefined

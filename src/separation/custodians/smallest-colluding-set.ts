@@ -28,9 +28,13 @@ export function findSmallestColludingSet(
 ): SmallestColludingSet | undefined {
   const entries = accesses.flatMap((access, index) => access.members.map((member) => ({ ...member, access, index })));
   const byPerson = Map.groupBy(entries, ({ id }) => id);
-  const shared = [...byPerson].filter(([, own]) => new Set(own.map(({ access }) => access.node)).size > 1);
+  const shared = [...byPerson].filter(
+    ([, personEntries]) => new Set(personEntries.map(({ access }) => access.node)).size > 1,
+  );
   // People with the same entries are interchangeable, so only their number matters.
-  const classes = [...Map.groupBy(shared, ([, own]) => own.map(({ index }) => index).join()).values()];
+  const classes = [
+    ...Map.groupBy(shared, ([, personEntries]) => personEntries.map(({ index }) => index).join()).values(),
+  ];
   const sharedIds = new Set(shared.map(([id]) => id));
   const choosers = accesses.map((access) => createChooser(access, sharedIds));
   let best: { readonly ids: ReadonlySet<string>; readonly choices: readonly Choice[] } | undefined;
@@ -76,7 +80,7 @@ function createChooser(
   sharedIds: ReadonlySet<string>,
 ): (present: ReadonlySet<string>) => Choice | undefined {
   const weighted = [...Map.groupBy(access.members, ({ id }) => id)]
-    .map(([id, own]) => ({ id, weight: own.length }))
+    .map(([id, personEntries]) => ({ id, weight: personEntries.length }))
     .sort((a, b) => b.weight - a.weight);
   const shared = weighted.filter(({ id }) => sharedIds.has(id));
   const others = weighted.filter(({ id }) => !sharedIds.has(id)).slice(0, access.threshold);

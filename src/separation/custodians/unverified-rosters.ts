@@ -1,4 +1,4 @@
-import type { ShareSeparationCoverageGap } from '../access-analysis/findings.ts';
+import type { SeparationProofGap } from '../access-analysis/findings.ts';
 import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
 import type { WalletTopology } from '../key-share-locations.ts';
 import { findSealForNode, formatSealName } from './quorums.ts';
@@ -6,14 +6,14 @@ import { findSealForNode, formatSealName } from './quorums.ts';
 /** Reports the seals without a roster, and the rosters that do not match their seal. */
 export function findUnverifiedRosters(
   { wallets, custodians }: WalletTopology,
-  worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly ShareSeparationCoverageGap[] {
-  const doubts: ShareSeparationCoverageGap[] = [];
-  const known = new Set(custodians.map(formatSealName));
-  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSealForNode(node, worlds))))) {
-    if (known.has(seal)) continue;
+  models: ReadonlyMap<string, ClusterAccessModel>,
+): readonly SeparationProofGap[] {
+  const gaps: SeparationProofGap[] = [];
+  const sealsWithRoster = new Set(custodians.map(formatSealName));
+  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSealForNode(node, models))))) {
+    if (sealsWithRoster.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
-    doubts.push({
+    gaps.push({
       code: 'custodians-unknown',
       cluster: seal,
       what,
@@ -21,18 +21,18 @@ export function findUnverifiedRosters(
     });
   }
   for (const { cluster, namespace, threshold, clusterId } of custodians) {
-    const world = worlds.get(cluster);
-    if (world === undefined) continue;
-    const seal = namespace === '' ? world.export.seal : world.namespace(namespace)?.seal;
-    const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
-    if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
+    const model = models.get(cluster);
+    if (model === undefined) continue;
+    const seal = namespace === '' ? model.export.seal : model.namespace(namespace)?.seal;
+    const isOtherCluster = namespace === '' && clusterId !== undefined && clusterId !== model.export.clusterId;
+    if (seal === undefined || seal === null || (seal.threshold === threshold && !isOtherCluster)) continue;
     const what = `the custodian roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal configuration`;
-    doubts.push({
+    gaps.push({
       code: 'custodians-mismatch',
       cluster,
       what,
       mend: 'Add the current roster (list of custodians) to quorate.yaml.',
     });
   }
-  return doubts;
+  return gaps;
 }

@@ -52,9 +52,9 @@ export class Acl {
     for (const rule of rules) {
       const path = rule.namespace + rule.path;
       if (hasSegmentWildcard(path)) {
-        const known = segments.get(path);
-        if (known === undefined) segments.set(path, createSegmentRule(path, toPermissions(rule)));
-        else known.permissions = mergePermissions(known.permissions, rule);
+        const existing = segments.get(path);
+        if (existing === undefined) segments.set(path, createSegmentRule(path, toPermissions(rule)));
+        else existing.permissions = mergePermissions(existing.permissions, rule);
         continue;
       }
       const isPrefix = path.endsWith('*');
@@ -110,9 +110,9 @@ export class Acl {
 /** Returns the sorted capability names as `sys/capabilities` reports them, or `deny` if nothing is allowed. */
 export function listCapabilityNames(permissions: Permissions | undefined): readonly string[] {
   const bits = permissions?.bits ?? 0;
-  const words = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & bit) !== 0);
-  if (words.length === 0 || (bits & CAPABILITY_BITS.deny) !== 0) return ['deny'];
-  return words.map(([word]) => word).sort();
+  const capabilities = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & bit) !== 0);
+  if (capabilities.length === 0 || (bits & CAPABILITY_BITS.deny) !== 0) return ['deny'];
+  return capabilities.map(([capability]) => capability).sort();
 }
 
 /**
@@ -120,13 +120,13 @@ export function listCapabilityNames(permissions: Permissions | undefined): reado
  * rule that restricts a parameter to certain values passes, because one of those values may be enough.
  */
 export function allowsParameters({ allowed, denied, required }: Permissions, parameters: readonly string[]): boolean {
-  const fits = (name: string): boolean => {
+  const isAllowed = (name: string): boolean => {
     if (denied?.has('*') === true) return false;
-    const never = denied?.get(name);
-    if (never !== undefined && (never.length === 0 || never.includes('*'))) return false;
+    const deniedValues = denied?.get(name);
+    if (deniedValues !== undefined && (deniedValues.length === 0 || deniedValues.includes('*'))) return false;
     return allowed === undefined || allowed.size === 0 || allowed.has('*') || allowed.has(name);
   };
-  return required.every(fits) && parameters.some(fits);
+  return required.every(isAllowed) && parameters.some(isAllowed);
 }
 
 /** Reports whether a rule's path contains `+`, and so is matched segment by segment. */
@@ -181,28 +181,28 @@ function toPermissions(rule: NamespacedPolicyRule): Permissions {
   };
 }
 
-function mergePermissions(known: Permissions, rule: NamespacedPolicyRule): Permissions {
-  if ((known.bits & CAPABILITY_BITS.deny) !== 0) return known;
+function mergePermissions(existing: Permissions, rule: NamespacedPolicyRule): Permissions {
+  if ((existing.bits & CAPABILITY_BITS.deny) !== 0) return existing;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return toPermissions(rule);
   return {
-    bits: known.bits | rule.bits,
-    rules: [...known.rules, rule],
-    allowed: mergeParameters(known.allowed, rule.allowed),
-    denied: mergeParameters(known.denied, rule.denied),
-    required: [...new Set([...known.required, ...(rule.required ?? [])])],
+    bits: existing.bits | rule.bits,
+    rules: [...existing.rules, rule],
+    allowed: mergeParameters(existing.allowed, rule.allowed),
+    denied: mergeParameters(existing.denied, rule.denied),
+    required: [...new Set([...existing.required, ...(rule.required ?? [])])],
   };
 }
 
 /** Merges two sets of parameter constraints. A parameter matches any value if it does in either set. */
 function mergeParameters(
-  known: ParameterConstraints | undefined,
-  more: ParameterConstraints | undefined,
+  existing: ParameterConstraints | undefined,
+  additional: ParameterConstraints | undefined,
 ): ParameterConstraints | undefined {
-  if (known === undefined || more === undefined) return known ?? more;
-  const all = new Map(known);
-  for (const [name, values] of more) {
-    const there = all.get(name);
-    all.set(name, values.length === 0 || there?.length === 0 ? [] : [...values, ...(there ?? [])]);
+  if (existing === undefined || additional === undefined) return existing ?? additional;
+  const all = new Map(existing);
+  for (const [name, values] of additional) {
+    const existingValues = all.get(name);
+    all.set(name, values.length === 0 || existingValues?.length === 0 ? [] : [...values, ...(existingValues ?? [])]);
   }
   return all;
 }

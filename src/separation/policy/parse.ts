@@ -98,15 +98,15 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
   if (unknown !== undefined)
     throw invalidPolicyError(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
   if (path.includes('+*')) throw invalidPolicyError(name, '+* is not allowed in a path', line);
-  const words = [
+  const capabilities = [
     ...body.entries
       .filter(({ keys }) => keys[0] === 'policy')
       .flatMap(({ value }) => expandLegacyPolicy(name, value, line)),
     ...body.entries.filter(({ keys }) => keys[0] === 'capabilities').flatMap((entry) => parseStringList(name, entry)),
   ];
   let bits = 0;
-  for (const word of words) {
-    const bit = Object.hasOwn(CAPABILITY_BITS, word) ? CAPABILITY_BITS[word as Capability] : undefined;
+  for (const capability of capabilities) {
+    const bit = Object.hasOwn(CAPABILITY_BITS, capability) ? CAPABILITY_BITS[capability as Capability] : undefined;
     if (bit === undefined) throw invalidPolicyError(name, 'unknown capability', line);
     if (bit === CAPABILITY_BITS.deny) {
       bits = bit;
@@ -114,11 +114,11 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
     }
     bits |= bit;
   }
-  const denies = bits === CAPABILITY_BITS.deny;
-  const [allowed, denied] = denies
+  const isDeny = bits === CAPABILITY_BITS.deny;
+  const [allowed, denied] = isDeny
     ? []
     : ['allowed_parameters', 'denied_parameters'].map((key) => parseParameterConstraints(name, body, key));
-  const required = denies
+  const required = isDeny
     ? []
     : body.entries
         .filter(({ keys }) => keys[0] === 'required_parameters')
@@ -134,12 +134,12 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
 }
 
 function expandLegacyPolicy(name: string, value: HclValue, line: number | undefined): readonly string[] {
-  const words =
+  const capabilities =
     typeof value === 'string' && Object.hasOwn(LEGACY_POLICY_CAPABILITIES, value)
       ? LEGACY_POLICY_CAPABILITIES[value]
       : undefined;
-  if (words === undefined) throw invalidPolicyError(name, 'policy must be deny, read, write or sudo', line);
-  return words;
+  if (capabilities === undefined) throw invalidPolicyError(name, 'policy must be deny, read, write or sudo', line);
+  return capabilities;
 }
 
 function parseStringList(name: string, { value, line }: HclEntry): readonly string[] {
@@ -152,17 +152,17 @@ function parseStringList(name: string, { value, line }: HclEntry): readonly stri
 
 /** Parses `allowed_parameters = { "name" = ["a", "b"], "*" = [] }`, or the same as a block. */
 function parseParameterConstraints(name: string, body: HclObject, key: string): ParameterConstraints | undefined {
-  const found = new Map<string, readonly unknown[]>();
-  let given = false;
-  const take = (value: HclValue, line: number | undefined): void => {
+  const constraints = new Map<string, readonly unknown[]>();
+  let isPresent = false;
+  const collect = (value: HclValue, line: number | undefined): void => {
     if (Array.isArray(value)) {
-      for (const one of value as readonly HclValue[]) take(one, line);
+      for (const one of value as readonly HclValue[]) collect(one, line);
     } else if (isHclObject(value)) {
       for (const entry of value.entries) {
         const [parameter = '', ...more] = entry.keys;
         if (more.length > 0)
           throw invalidPolicyError(name, 'a parameter constraint needs a list of values', entry.line ?? line);
-        found.set(
+        constraints.set(
           parameter.toLowerCase(),
           Array.isArray(entry.value) ? (entry.value as readonly HclValue[]) : [entry.value],
         );
@@ -171,10 +171,10 @@ function parseParameterConstraints(name: string, body: HclObject, key: string): 
   };
   for (const entry of body.entries) {
     if (entry.keys[0] !== key) continue;
-    given = true;
-    take(entry.value, entry.line);
+    isPresent = true;
+    collect(entry.value, entry.line);
   }
-  return given && found.size > 0 ? found : undefined;
+  return isPresent && constraints.size > 0 ? constraints : undefined;
 }
 
 function parseExpiration(name: string, body: HclObject): number | undefined {

@@ -75,8 +75,10 @@ function expandUnknownValues(
   if (at < 0) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
   const segments = rule.path.split('/');
-  const whole = segments.every((segment) => segment === ANY_VALUE_MARKER || !segment.includes(ANY_VALUE_MARKER));
-  if (!whole || allow.slashes) return { ...rule, path: `${rule.path.slice(0, at)}*` };
+  const isWholeSegments = segments.every(
+    (segment) => segment === ANY_VALUE_MARKER || !segment.includes(ANY_VALUE_MARKER),
+  );
+  if (!isWholeSegments || allow.slashes) return { ...rule, path: `${rule.path.slice(0, at)}*` };
   return { ...rule, path: segments.map((segment) => (segment === ANY_VALUE_MARKER ? '+' : segment)).join('/') };
 }
 
@@ -107,8 +109,8 @@ function resolveSelector(
   namespace: string,
 ): string | undefined {
   if (entity === undefined) return undefined;
-  const own = stripPrefix(selector, 'identity.entity.');
-  if (own !== undefined) return resolveEntitySelector(own, entity);
+  const entitySelector = stripPrefix(selector, 'identity.entity.');
+  if (entitySelector !== undefined) return resolveEntitySelector(entitySelector, entity);
   const group = stripPrefix(selector, 'identity.groups.');
   return group === undefined ? undefined : resolveGroupSelector(group, entity, namespace);
 }
@@ -118,28 +120,30 @@ function resolveEntitySelector(selector: string, entity: PolicyTemplateEntity): 
   if (selector === 'name') return entity.name;
   const key = stripPrefix(selector, 'metadata.');
   if (key !== undefined) return getOwnValue(entity.metadata, key);
-  const [accessor = '', what = ''] = splitAtFirstDot(stripPrefix(selector, 'aliases.') ?? '');
+  const [accessor = '', field = ''] = splitAtFirstDot(stripPrefix(selector, 'aliases.') ?? '');
   const alias = entity.aliases.find(({ mountAccessor }) => mountAccessor === accessor);
   if (alias === undefined) return undefined;
-  if (what === 'id') return alias.id;
-  if (what === 'name') return alias.anyName === true ? ANY_VALUE_MARKER : alias.name;
-  const custom = stripPrefix(what, 'custom_metadata.');
+  if (field === 'id') return alias.id;
+  if (field === 'name') return alias.anyName === true ? ANY_VALUE_MARKER : alias.name;
+  const custom = stripPrefix(field, 'custom_metadata.');
   if (custom !== undefined) return getOwnValue(alias.customMetadata, custom);
-  const metadata = stripPrefix(what, 'metadata.');
+  const metadata = stripPrefix(field, 'metadata.');
   if (metadata === undefined) return undefined;
   return getOwnValue(alias.metadata, metadata) ?? (alias.anyMetadata === true ? ANY_VALUE_MARKER : undefined);
 }
 
 function resolveGroupSelector(selector: string, entity: PolicyTemplateEntity, namespace: string): string | undefined {
-  const [by = '', rest = ''] = splitAtFirstDot(selector);
-  const [which = '', what = ''] = splitAtFirstDot(rest);
+  const [lookupKind = '', rest = ''] = splitAtFirstDot(selector);
+  const [groupKey = '', field = ''] = splitAtFirstDot(rest);
   const group = entity.groups.find((one) =>
-    by === 'ids' ? one.id === which : by === 'names' && one.name === which && one.namespace === namespace,
+    lookupKind === 'ids'
+      ? one.id === groupKey
+      : lookupKind === 'names' && one.name === groupKey && one.namespace === namespace,
   );
   if (group === undefined) return undefined;
-  if (what === 'id') return group.id;
-  if (what === 'name') return group.name;
-  const key = stripPrefix(what, 'metadata.');
+  if (field === 'id') return group.id;
+  if (field === 'name') return group.name;
+  const key = stripPrefix(field, 'metadata.');
   return key === undefined ? undefined : getOwnValue(group.metadata, key);
 }
 
@@ -147,8 +151,8 @@ function getOwnValue(record: Readonly<Record<string, string>>, key: string): str
   return Object.hasOwn(record, key) ? record[key] : undefined;
 }
 
-function stripPrefix(text: string, start: string): string | undefined {
-  return text.startsWith(start) ? text.slice(start.length) : undefined;
+function stripPrefix(text: string, prefix: string): string | undefined {
+  return text.startsWith(prefix) ? text.slice(prefix.length) : undefined;
 }
 
 /** Splits `text` at the first dot. */

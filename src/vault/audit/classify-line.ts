@@ -54,10 +54,10 @@ function classifyObject(object: Fields): ClassifiedLogLine | undefined {
   if (line === undefined) return undefined;
   // A log shipper that parsed the entry into separate fields may have left unrelated text in the content field.
   const { content } = line;
-  const isElsewhere =
+  const isEntryOutsideContent =
     !ENTRY_TRACE.test(typeof content === 'string' ? content : JSON.stringify(content)) &&
     ENTRY_TRACE.test(JSON.stringify(object));
-  return isElsewhere ? UNREADABLE : { kind: 'collected', line };
+  return isEntryOutsideContent ? UNREADABLE : { kind: 'collected', line };
 }
 
 /** Handles a JSON object behind any text: the `prefix` of the audit device, or the header of a collector. */
@@ -68,10 +68,10 @@ function classifyPrefixed(line: string): ClassifiedLogLine | undefined {
     const json = line.slice(start, end);
     const object = parseObject(json);
     if (object === undefined) continue;
-    const around = `${line.slice(0, start)} ${line.slice(end)}`;
+    const surroundingText = `${line.slice(0, start)} ${line.slice(end)}`;
     const content = classifyObject(object);
-    if (content?.kind !== 'entry' && isTextServerLogLine(around)) return undefined;
-    if (ENTRY_TRACE.test(around) || OPAQUE.test(around)) {
+    if (content?.kind !== 'entry' && isTextServerLogLine(surroundingText)) return undefined;
+    if (ENTRY_TRACE.test(surroundingText) || OPAQUE.test(surroundingText)) {
       return content?.kind === 'entry' ? { kind: 'unreadable', entry: content.entry } : UNREADABLE;
     }
     return content ?? classifyOther(json, hasLogCollectorPrefix(line));

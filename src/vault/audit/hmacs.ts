@@ -28,18 +28,18 @@ export async function fetchAuditHashes(
   options: VaultRequestOptions = { timeout: AUDIT_HASH_TIMEOUT_MS },
 ): Promise<AuditHashes> {
   const root = session.inNamespace('');
-  const listed = await root.request(...apiCall('audits'), undefined, options);
-  if (listed.status !== 200) return { hashes: {}, missing: listed.status === 403 ? 'denied' : 'no answer' };
-  const devices = Object.keys(getResponseData(listed)).map((name) => name.replace(/\/$/, ''));
+  const listResponse = await root.request(...apiCall('audits'), undefined, options);
+  if (listResponse.status !== 200) return { hashes: {}, missing: listResponse.status === 403 ? 'denied' : 'no answer' };
+  const devices = Object.keys(getResponseData(listResponse)).map((name) => name.replace(/\/$/, ''));
   const hashes: Record<string, string> = {};
   let missing: AuditHashes['missing'] = devices.length === 0 ? 'no audit device' : undefined;
   for (const [index, device] of devices.entries()) {
-    const reply = await root.request(...apiCall('auditHash', { device }), { input: text }, options);
-    const { hash } = getResponseData(reply);
+    const response = await root.request(...apiCall('auditHash', { device }), { input: text }, options);
+    const { hash } = getResponseData(response);
     // Records reject names that look like secrets.
     const name = mayContainSecret(device) ? `device ${index + 1}` : device;
-    if (reply.status === 200 && typeof hash === 'string' && AUDIT_HMAC_PATTERN.test(hash)) hashes[name] = hash;
-    else missing = reply.status === 403 ? 'denied' : 'no answer';
+    if (response.status === 200 && typeof hash === 'string' && AUDIT_HMAC_PATTERN.test(hash)) hashes[name] = hash;
+    else missing = response.status === 403 ? 'denied' : 'no answer';
   }
   return { hashes, ...omitUndefined({ missing }) };
 }

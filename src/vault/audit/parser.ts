@@ -56,7 +56,7 @@ export class AuditLogParser {
   /** The bytes since the last line feed; undefined once they exceed the limit. */
   #unfinished: Buffer[] | undefined = [];
   readonly #splitLines = new Map<string, SplitLine>();
-  #found: AuditEntryWithTimestamp[] = [];
+  #entries: AuditEntryWithTimestamp[] = [];
 
   get counts(): LogLineCounts {
     return {
@@ -94,7 +94,7 @@ export class AuditLogParser {
     this.#received += chunk.length;
     if (this.#received - this.#lineOffset > MAX_LINE_BYTES) this.#unfinished = undefined;
     else if (start < chunk.length) this.#unfinished?.push(Buffer.from(chunk.subarray(start)));
-    return this.#found.splice(0);
+    return this.#entries.splice(0);
   }
 
   /** Parses a last line without a line feed, and lines whose last part never came. */
@@ -104,7 +104,7 @@ export class AuditLogParser {
     const splitLines = [...this.#splitLines.values()];
     this.#splitLines.clear();
     for (const { parts, lines } of splitLines) this.#parse(parts.join(''), lines, MAX_COLLECTORS);
-    return this.#found.splice(0);
+    return this.#entries.splice(0);
   }
 
   #finishLine(last: Buffer): void {
@@ -159,12 +159,12 @@ export class AuditLogParser {
       return;
     }
     const key = `${depth} ${stream}`;
-    const begun = this.#splitLines.get(key);
-    if (typeof content !== 'string' || (begun === undefined && !isPartial)) {
+    const existingSplit = this.#splitLines.get(key);
+    if (typeof content !== 'string' || (existingSplit === undefined && !isPartial)) {
       this.#parse(content, lines, depth);
       return;
     }
-    const split = begun ?? { parts: [], characters: 0, lines: 0, offset: this.#lineOffset };
+    const split = existingSplit ?? { parts: [], characters: 0, lines: 0, offset: this.#lineOffset };
     split.parts.push(content);
     split.characters += content.length;
     split.lines += lines;
@@ -178,7 +178,7 @@ export class AuditLogParser {
   #emit(entry: AuditEntry | undefined): boolean {
     const at = Date.parse(entry?.time ?? '');
     if (entry === undefined || Number.isNaN(at)) return false;
-    this.#found.push({ entry, at });
+    this.#entries.push({ entry, at });
     return true;
   }
 

@@ -86,7 +86,7 @@ export async function* decodeAuditLogStream(stream: AsyncIterable<Buffer>): Asyn
  */
 export async function readAuditLogs(
   logs: readonly AuditLogInput[],
-  visit: (timed: AuditEntryWithTimestamp, name: string) => void,
+  visit: (timedEntry: AuditEntryWithTimestamp, name: string) => void,
   signal?: AbortSignal,
 ): Promise<AuditLogSummary[]> {
   const cursors = logs.map((log) => new Cursor(log));
@@ -164,15 +164,15 @@ class Cursor {
   }
 
   /** Visits the next entry, and the following ones up to a time. */
-  visitUntil(time: number, visit: (timed: AuditEntryWithTimestamp, name: string) => void): void {
+  visitUntil(time: number, visit: (timedEntry: AuditEntryWithTimestamp, name: string) => void): void {
     do {
-      const timed = this.#entries[this.#next];
-      if (timed === undefined) return;
+      const timedEntry = this.#entries[this.#next];
+      if (timedEntry === undefined) return;
       this.#next += 1;
-      this.#span ??= { from: timed, to: timed };
-      if (timed.at < this.#span.from.at) this.#span.from = timed;
-      if (timed.at >= this.#span.to.at) this.#span.to = timed;
-      visit(timed, this.#name);
+      this.#span ??= { from: timedEntry, to: timedEntry };
+      if (timedEntry.at < this.#span.from.at) this.#span.from = timedEntry;
+      if (timedEntry.at >= this.#span.to.at) this.#span.to = timedEntry;
+      visit(timedEntry, this.#name);
     } while (this.time <= time);
   }
 

@@ -18,9 +18,9 @@ const REFUSAL_PAUSE_MS = 16 * 60_000;
  * Logs in with the configured role ID and a secret ID, plain or wrapped, from an owner-only file.
  * @throws QuorateError as `sendLoginRequest`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
  */
-export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth, surroundings, options) => {
-  const secretId = await readSecretId(peer, auth, surroundings, options);
-  const { refusals } = surroundings;
+export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth, loginEnv, options) => {
+  const secretId = await readSecretId(peer, auth, loginEnv, options);
+  const { refusals } = loginEnv;
   const digest =
     refusals === undefined ? '' : secretId.expose((bytes) => createHash('sha256').update(bytes).digest('hex'));
   const refusal = refusals?.get(digest);
@@ -34,7 +34,7 @@ export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth,
     return await sendLoginRequest(peer, path, body, options, explainAppRoleFailure(peer, auth.mount));
   } catch (error) {
     if (isQuorateError(error, 'denied')) {
-      forgetUnwrappedSecretId(auth, surroundings);
+      forgetUnwrappedSecretId(auth, loginEnv);
       refusals?.set(digest, { at: Date.now(), error });
     }
     throw error;
@@ -62,17 +62,17 @@ async function readSecretId(
 ): Promise<Secret> {
   const file = auth['wrapped-secret-id-file'];
   if (file === undefined) return readSecretFile(auth['secret-id-file'] ?? '', { form: 'word' });
-  const known = unwrapped?.get(file);
-  if (known !== undefined) return known.clone();
-  const wrapping = await readSecretFile(file, { form: 'word' });
+  const cached = unwrapped?.get(file);
+  if (cached !== undefined) return cached.clone();
+  const wrappingToken = await readSecretFile(file, { form: 'word' });
   try {
     const { unwrapSecretId } = await import('./wrapped-secret-id.ts');
-    const secretId = await unwrapSecretId(peer, wrapping, auth.mount, options);
+    const secretId = await unwrapSecretId(peer, wrappingToken, auth.mount, options);
     // Cache the secret ID: a later login by the same command cannot unwrap it again.
     unwrapped?.set(file, secretId.clone());
     return secretId;
   } finally {
-    wrapping.wipe();
+    wrappingToken.wipe();
   }
 }
 

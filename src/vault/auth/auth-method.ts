@@ -31,6 +31,6 @@ export interface LoginEnvironment {
 export type AuthMethodHandler<M extends AuthMethod> = (
   peer: Peer,
   auth: AuthMethodSettings<M>,
-  surroundings: LoginEnvironment,
+  loginEnv: LoginEnvironment,
   options: VaultRequestOptions,
 ) => Promise<LoginResult>;

@@ -16,12 +16,12 @@ const LOOKUP_SELF_PATH = endpointPath('tokenLookupSelf');
  * suffices and a password is asked for once. `end` revokes the tokens.
  */
 export class CachedLogin {
-  readonly #make: (peer: Peer) => Promise<LoginResult>;
-  readonly #made: LoginResult[] = [];
-  #making: Promise<LoginResult> | undefined;
+  readonly #logIn: (peer: Peer) => Promise<LoginResult>;
+  readonly #logins: LoginResult[] = [];
+  #pendingLogin: Promise<LoginResult> | undefined;
 
-  constructor(make: (peer: Peer) => Promise<LoginResult>) {
-    this.#make = make;
+  constructor(logIn: (peer: Peer) => Promise<LoginResult>) {
+    this.#logIn = logIn;
   }
 
   /**
@@ -38,19 +38,19 @@ export class CachedLogin {
   }
 
   async #open(peer: Peer): Promise<LoginResult> {
-    const last = this.#made.at(-1);
-    if (last !== undefined) {
-      const session = last.session.at(peer);
-      if (await isTokenAccepted(session)) return { ...last, session };
+    const latestLogin = this.#logins.at(-1);
+    if (latestLogin !== undefined) {
+      const session = latestLogin.session.at(peer);
+      if (await isTokenAccepted(session)) return { ...latestLogin, session };
       session.close();
     }
     // Concurrent calls share one login.
-    this.#making ??= this.#make(peer).finally(() => {
-      this.#making = undefined;
+    this.#pendingLogin ??= this.#logIn(peer).finally(() => {
+      this.#pendingLogin = undefined;
     });
-    const made = await this.#making;
-    if (!this.#made.includes(made)) this.#made.push(made);
-    return { ...made, session: made.session.at(peer) };
+    const newLogin = await this.#pendingLogin;
+    if (!this.#logins.includes(newLogin)) this.#logins.push(newLogin);
+    return { ...newLogin, session: newLogin.session.at(peer) };
   }
 
   /**
@@ -59,7 +59,7 @@ export class CachedLogin {
    * @returns the accessors of the tokens that may stay valid until they expire.
    */
   async end(peers: readonly Peer[]): Promise<readonly string[]> {
-    return revokeLoginTokens(this.#made.splice(0).map((login) => ({ login, peers })));
+    return revokeLoginTokens(this.#logins.splice(0).map((login) => ({ login, peers })));
   }
 }
 
@@ -67,25 +67,25 @@ export class CachedLogin {
 export async function revokeLoginTokens(
   logins: readonly { readonly login: LoginResult; readonly peers: readonly Peer[] }[],
 ): Promise<readonly string[]> {
-  const left: string[] = [];
+  const unrevokedAccessors: string[] = [];
   for (const { login, peers } of logins) {
     const { session, accessor } = login;
     try {
-      if (!(await revokeOnAnyPeer(login, peers))) left.push(accessor ?? 'none');
+      if (!(await revokeOnAnyPeer(login, peers))) unrevokedAccessors.push(accessor ?? 'none');
     } finally {
       session.close();
     }
   }
-  return left;
+  return unrevokedAccessors;
 }
 
 function isTokenAccepted(session: PeerSession): Promise<boolean> {
   const check = async (): Promise<boolean> => {
     try {
-      const look = await session.request(...apiCall('tokenLookupSelf'));
-      if (look.status === 200) return true;
-      if (look.status !== 403) throw toResponseError(session.peer.name, `GET ${LOOKUP_SELF_PATH}`, look);
-      return !isInvalidTokenResponse(look);
+      const response = await session.request(...apiCall('tokenLookupSelf'));
+      if (response.status === 200) return true;
+      if (response.status !== 403) throw toResponseError(session.peer.name, `GET ${LOOKUP_SELF_PATH}`, response);
+      return !isInvalidTokenResponse(response);
     } catch (error) {
       session.close();
       throw error;
@@ -96,11 +96,11 @@ function isTokenAccepted(session: PeerSession): Promise<boolean> {
 
 async function revokeOnAnyPeer({ session, accessor }: LoginResult, peers: readonly Peer[]): Promise<boolean> {
   for (const peer of [session.peer, ...peers.filter((one) => one !== session.peer)]) {
-    const own = session.at(peer);
+    const peerSession = session.at(peer);
     try {
-      if (await tryRevokeOwnToken(own, accessor)) return true;
+      if (await tryRevokeOwnToken(peerSession, accessor)) return true;
     } finally {
-      own.close();
+      peerSession.close();
     }
   }
   return false;

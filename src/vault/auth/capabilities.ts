@@ -15,16 +15,18 @@ export async function fetchMissingCapabilities(
   { reading, signal }: { readonly reading: boolean; readonly signal: AbortSignal },
 ): Promise<readonly PolicyRule[]> {
   const body = { paths: rules.map(([path]) => path) };
-  const reply = await session.request(...apiCall('capabilitiesSelf'), body, { signal });
-  if (reply.status !== 200) {
+  const response = await session.request(...apiCall('capabilitiesSelf'), body, { signal });
+  if (response.status !== 200) {
     throw new QuorateError('denied', `cannot read the token's capabilities from ${session.peer.name}`, {
       hint: 'If the token has expired, log in again. Its policies must allow update on sys/capabilities-self, as the default policy does.',
     });
   }
-  const looks = (needs: readonly string[]): readonly string[] =>
+  const pickReadCapabilities = (needs: readonly string[]): readonly string[] =>
     needs.includes('read') ? needs.filter((one) => one === 'read' || one === 'sudo') : [];
-  const wanted = reading ? rules.map(([path, ...needs]): PolicyRule => [path, ...looks(needs)]) : rules;
-  return computeMissingCapabilities(getResponseData(reply), wanted);
+  const required = reading
+    ? rules.map(([path, ...needs]): PolicyRule => [path, ...pickReadCapabilities(needs)])
+    : rules;
+  return computeMissingCapabilities(getResponseData(response), required);
 }
 
 /** Computes the capabilities in `rules` that a token lacks, by path, from a `sys/capabilities-self` response. */
@@ -34,8 +36,10 @@ export function computeMissingCapabilities(
 ): readonly PolicyRule[] {
   return rules.flatMap(([path, ...needs]): PolicyRule[] => {
     const list = granted[path];
-    const has = Array.isArray(list) ? list.map(String) : [];
-    const lacks = has.includes('root') ? [] : needs.filter((need) => !has.includes(need));
-    return lacks.length === 0 ? [] : [[path, ...lacks]];
+    const grantedCapabilities = Array.isArray(list) ? list.map(String) : [];
+    const missing = grantedCapabilities.includes('root')
+      ? []
+      : needs.filter((need) => !grantedCapabilities.includes(need));
+    return missing.length === 0 ? [] : [[path, ...missing]];
   });
 }

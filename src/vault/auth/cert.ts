@@ -12,7 +12,7 @@ import { sendLoginRequest, type LoginFailureExplainer } from './login-request.ts
  * Logs in with the connection's client certificate. The peer must have been connected with `certificate` and `key`.
  * @throws QuorateError as `sendLoginRequest`; `login-untrusted`, `login-claims`, `login-expired`, `login-clock`.
  */
-export const loginWithCertificate: AuthMethodHandler<'cert'> = async (peer, auth, _surroundings, options) => {
+export const loginWithCertificate: AuthMethodHandler<'cert'> = async (peer, auth, _loginEnv, options) => {
   const body = omitUndefined({ name: auth.role });
   const path = writePath('certLoginAtMount', { mount_point: auth.mount });
   return sendLoginRequest(peer, path, body, options, explainCertLoginFailure(peer, auth));
@@ -30,37 +30,41 @@ export const isClientCertificateMissing = ({ errors }: Pick<VaultResponse, 'erro
 /** Vault 1.21 and 2.0 have one text for an untrusted or revoked certificate, an unknown role, and names that do not match. */
 export const explainCertLoginFailure =
   ({ name }: Peer, auth: AuthMethodSettings<'cert'>): LoginFailureExplainer =>
-  async (reply) => {
-    const { errors } = reply;
-    const says = (text: RegExp): boolean => errors.some((line) => text.test(line));
-    const at = `auth/${auth.mount}`;
-    if (isClientCertificateMissing(reply)) {
-      return new QuorateError('login-untrusted', `${name} received no client certificate for the login at ${at}`, {
-        hint: 'Set certificate and key under auth. Check that no load balancer or proxy terminates TLS in front of the server.',
-      });
+  async (response) => {
+    const { errors } = response;
+    const hasError = (text: RegExp): boolean => errors.some((line) => text.test(line));
+    const mountPath = `auth/${auth.mount}`;
+    if (isClientCertificateMissing(response)) {
+      return new QuorateError(
+        'login-untrusted',
+        `${name} received no client certificate for the login at ${mountPath}`,
+        {
+          hint: 'Set certificate and key under auth. Check that no load balancer or proxy terminates TLS in front of the server.',
+        },
+      );
     }
-    if (says(/no chain matching all constraints/i)) {
+    if (hasError(/no chain matching all constraints/i)) {
       return new QuorateError(
         'login-claims',
-        `${name} trusts the client certificate, but does not allow any of its names at ${at}`,
+        `${name} trusts the client certificate, but does not allow any of its names at ${mountPath}`,
         {
           hint: "Compare the certificate's names and extensions with the role's constraints, such as allowed_common_names and allowed_dns_sans.",
         },
       );
     }
-    if (says(/failed to match all constraints/i)) {
+    if (hasError(/failed to match all constraints/i)) {
       const role = auth.role === undefined ? 'a role' : `role ${auth.role} exists and`;
       return (
         (await findValidityError(auth)) ??
-        new QuorateError('login-untrusted', `${name} does not accept the client certificate at ${at}`, {
+        new QuorateError('login-untrusted', `${name} does not accept the client certificate at ${mountPath}`, {
           hint: `Vault does not say why. Check that ${role} trusts the CA that issued this certificate, that it allows its names (allowed_common_names, allowed_dns_sans), and that the certificate is not revoked.`,
         })
       );
     }
-    if (!says(/invalid certificate/i)) return undefined;
+    if (!hasError(/invalid certificate/i)) return undefined;
     return (
       (await findValidityError(auth)) ??
-      new QuorateError('login-untrusted', `${name} does not trust the client certificate at ${at}`, {
+      new QuorateError('login-untrusted', `${name} does not trust the client certificate at ${mountPath}`, {
         hint:
           auth.role === undefined
             ? 'Check that a role of this auth method trusts the CA that issued this certificate.'

@@ -29,28 +29,28 @@ export async function fetchGithubOidcToken(env: Environment, audience: string, s
   }
   const url = parseTokenServiceUrl(address);
   url.searchParams.set('audience', audience);
-  let longest = FIRST_RETRY_DELAY_MS;
-  for (let tries = 1; ; tries += 1) {
+  let maxDelayMs = FIRST_RETRY_DELAY_MS;
+  for (let attempt = 1; ; attempt += 1) {
     const { status, body } = await requestOidcToken(url, bearer, signal);
     try {
       if (status === 200) return parseTokenResponse(body);
-      const passing = status === 0 || status === 429 || status >= 500;
-      if (!passing || tries === MAX_ATTEMPTS) throw toOidcError(status);
+      const isTransient = status === 0 || status === 429 || status >= 500;
+      if (!isTransient || attempt === MAX_ATTEMPTS) throw toOidcError(status);
     } finally {
       body.fill(0);
     }
-    await pause(longest * (0.5 + Math.random() / 2), undefined, { signal }).catch(() => {
+    await pause(maxDelayMs * (0.5 + Math.random() / 2), undefined, { signal }).catch(() => {
       throw createCancelledError();
     });
-    longest *= 2;
+    maxDelayMs *= 2;
   }
 }
 
 /** Parses the token service's URL, which must use HTTPS or a loopback address. */
 function parseTokenServiceUrl(text: string): URL {
   const url = URL.parse(text);
-  const near = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
-  if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && near))) return url;
+  const isLoopback = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
+  if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && isLoopback))) return url;
   throw new QuorateError('environment-hostile', 'ACTIONS_ID_TOKEN_REQUEST_URL is not an https address', {
     hint: "Use the URL that the GitHub Actions runner sets. Otherwise the job's OIDC token would be requested in plaintext.",
   });

@@ -22,16 +22,16 @@ export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
     return undefined;
   }
   if (!isRecord(claims)) return undefined;
-  const all = claims;
-  const time = (name: string): number | undefined => {
-    const value = Object.hasOwn(all, name) ? all[name] : undefined;
+  const claimsByName = claims;
+  const readTimeMs = (name: string): number | undefined => {
+    const value = Object.hasOwn(claimsByName, name) ? claimsByName[name] : undefined;
     return typeof value === 'number' && Number.isFinite(value) ? value * 1000 : undefined;
   };
-  const begins = Math.max(time('nbf') ?? -Infinity, time('iat') ?? -Infinity);
+  const begins = Math.max(readTimeMs('nbf') ?? -Infinity, readTimeMs('iat') ?? -Infinity);
   return {
-    expires: time('exp'),
+    expires: readTimeMs('exp'),
     begins: begins === -Infinity ? undefined : begins,
-    show: (name) => (Object.hasOwn(all, name) ? formatClaim(all[name]) : undefined),
+    show: (name) => (Object.hasOwn(claimsByName, name) ? formatClaim(claimsByName[name]) : undefined),
   };
 }
 
@@ -39,7 +39,7 @@ export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
 const PRINTABLE_CLAIM = /^[\w./:@+ -]{1,120}$/;
 
 function formatClaim(value: unknown): string | undefined {
-  const one: unknown = Array.isArray(value) && value.length === 1 ? value[0] : value;
-  if (typeof one === 'boolean' || typeof one === 'number') return String(one);
-  return typeof one === 'string' && PRINTABLE_CLAIM.test(one) ? one : undefined;
+  const single: unknown = Array.isArray(value) && value.length === 1 ? value[0] : value;
+  if (typeof single === 'boolean' || typeof single === 'number') return String(single);
+  return typeof single === 'string' && PRINTABLE_CLAIM.test(single) ? single : undefined;
 }

@@ -28,41 +28,45 @@ export function explainJwtLoginFailure(login: JwtLoginAttempt): LoginFailureExpl
   const at = `auth/${mount}`;
   return async ({ status, errors }) => {
     if (status !== 400 && status !== 403) return undefined;
-    const says = (text: RegExp): RegExpExecArray | undefined =>
+    const matchError = (text: RegExp): RegExpExecArray | undefined =>
       errors.map((line) => text.exec(line)).find((match) => match !== null) ?? undefined;
     const claims = readJwtClaims(token);
-    if (says(/\(exp\) claim|token is expired|\(nbf\) claim|\(iat\) claim/)) {
-      const early = says(/\(nbf\)|\(iat\)/) !== undefined;
+    if (matchError(/\(exp\) claim|token is expired|\(nbf\) claim|\(iat\) claim/)) {
+      const early = matchError(/\(nbf\)|\(iat\)/) !== undefined;
       return createJwtValidityError({ peer: peer.name, at, early, claims, skew: await measureClockSkew(login) });
     }
-    if (says(/audience/i)) {
+    if (matchError(/audience/i)) {
       return new QuorateError('login-audience', `the JWT's audience does not match the role ${role}`, {
         hint: `Request a JWT with an audience from the role's bound_audiences.${describeClaim(claims, 'aud')}`,
       });
     }
-    if (says(/service account name not authorized|namespace not authorized/i)) {
+    if (matchError(/service account name not authorized|namespace not authorized/i)) {
       return new QuorateError('login-claims', `the role ${role} at ${at} does not allow this service account`, {
         hint: `Check the role's bound service account names and namespaces.${describeClaim(claims, 'sub')}`,
       });
     }
-    const [, claim] = says(/claim "([\w./:-]{1,80})" (?:does not match|is missing|not found)/) ?? [];
-    if (claim !== undefined || says(/validating claims/i)) {
-      const named = claim === undefined ? 'a claim' : `the claim ${claim}`;
-      return new QuorateError('login-claims', `the role ${role} at ${at} rejects this JWT: ${named} does not match`, {
-        hint: `Check the repository, branch and environment in the role's bound_claims.${describeClaim(claims, claim ?? 'sub')}`,
-      });
+    const [, claim] = matchError(/claim "([\w./:-]{1,80})" (?:does not match|is missing|not found)/) ?? [];
+    if (claim !== undefined || matchError(/validating claims/i)) {
+      const claimLabel = claim === undefined ? 'a claim' : `the claim ${claim}`;
+      return new QuorateError(
+        'login-claims',
+        `the role ${role} at ${at} rejects this JWT: ${claimLabel} does not match`,
+        {
+          hint: `Check the repository, branch and environment in the role's bound_claims.${describeClaim(claims, claim ?? 'sub')}`,
+        },
+      );
     }
-    if (says(/issuer/i)) {
+    if (matchError(/issuer/i)) {
       return new QuorateError('login-untrusted', `${at} does not trust the issuer of this JWT`, {
         hint: `Check bound_issuer in the auth method's configuration.${describeClaim(claims, 'iss')}`,
       });
     }
-    if (says(/invalid role name|role .{0,80}could not be found|unknown role/i)) {
+    if (matchError(/invalid role name|role .{0,80}could not be found|unknown role/i)) {
       return new QuorateError('login-role', `${peer.name} has no role ${role} at ${at}`, {
         hint: 'Check the role name and the mount path.',
       });
     }
-    if (says(/signature|three parts|malformed/i)) {
+    if (matchError(/signature|three parts|malformed/i)) {
       return new QuorateError(
         'login-untrusted',
         claims === undefined ? 'the supplied token is not a JWT' : `this JWT is not signed by a key that ${at} trusts`,
@@ -103,7 +107,7 @@ async function measureClockSkew({ peer, options }: JwtLoginAttempt): Promise<num
 }
 
 /** Builds the error for a JWT that has expired or is not valid yet by the server's clock. */
-export function createJwtValidityError(seen: {
+export function createJwtValidityError(details: {
   readonly peer: string;
   readonly at: string;
   /** Whether the JWT is not valid yet. */
@@ -113,20 +117,20 @@ export function createJwtValidityError(seen: {
   readonly skew: number | undefined;
   readonly now?: number;
 }): QuorateError {
-  const { peer, at, early, claims, skew = 0, now = Date.now() } = seen;
-  const seconds = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s`;
-  const clocks =
+  const { peer, at, early, claims, skew = 0, now = Date.now() } = details;
+  const formatSeconds = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s`;
+  const skewNote =
     Math.abs(skew) < MAX_CLOCK_SKEW_MS
       ? ''
-      : ` The clock of ${peer} is ${seconds(skew)} ${skew > 0 ? 'ahead of' : 'behind'} this machine's.`;
+      : ` The clock of ${peer} is ${formatSeconds(skew)} ${skew > 0 ? 'ahead of' : 'behind'} this machine's.`;
   if (early) {
-    const ahead = (claims?.begins ?? now) - now;
-    const issuer =
-      ahead > MAX_CLOCK_SKEW_MS && clocks === ''
-        ? ` The JWT becomes valid in ${seconds(ahead)}: the issuer's clock is ahead.`
+    const validInMs = (claims?.begins ?? now) - now;
+    const issuerNote =
+      validInMs > MAX_CLOCK_SKEW_MS && skewNote === ''
+        ? ` The JWT becomes valid in ${formatSeconds(validInMs)}: the issuer's clock is ahead.`
         : '';
     return new QuorateError('login-clock', `${peer} reports that the JWT for ${at} is not valid yet`, {
-      hint: `Synchronise the clocks (NTP).${clocks}${issuer}`,
+      hint: `Synchronise the clocks (NTP).${skewNote}${issuerNote}`,
     });
   }
   if (claims?.expires !== undefined && claims.expires > now) {
@@ -134,12 +138,12 @@ export function createJwtValidityError(seen: {
       'login-clock',
       `${peer} reports that the JWT for ${at} has expired, but by this machine's clock it is still valid`,
       {
-        hint: `Synchronise the clocks (NTP).${clocks}`,
+        hint: `Synchronise the clocks (NTP).${skewNote}`,
       },
     );
   }
-  const since = claims?.expires === undefined ? '' : ` ${seconds(now - claims.expires)} ago`;
-  return new QuorateError('login-expired', `the JWT for ${at} expired${since}`, {
-    hint: `Log in soon after the JWT is issued: CI tokens expire within minutes.${clocks}`,
+  const expiredAgo = claims?.expires === undefined ? '' : ` ${formatSeconds(now - claims.expires)} ago`;
+  return new QuorateError('login-expired', `the JWT for ${at} expired${expiredAgo}`, {
+    hint: `Log in soon after the JWT is issued: CI tokens expire within minutes.${skewNote}`,
   });
 }

@@ -12,15 +12,15 @@ import { explainJwtLoginFailure } from './jwt-errors.ts';
  * Logs in with a JWT that identifies the job, requested from GitHub or read from a variable or file.
  * @throws QuorateError as `sendLoginRequest`, `explainJwtLoginFailure` and `fetchGithubOidcToken`; `token-missing`.
  */
-export const loginWithJwt: AuthMethodHandler<'jwt'> = async (peer, auth, surroundings, options) =>
-  submitJwt(peer, auth, await readJwt(auth, surroundings), options);
+export const loginWithJwt: AuthMethodHandler<'jwt'> = async (peer, auth, loginEnv, options) =>
+  submitJwt(peer, auth, await readJwt(auth, loginEnv), options);
 
 /**
  * Logs in with a pod's service account token. The file is read each time, because the kubelet replaces it. Its mode is
  * not checked, because the kubelet chooses it (0644 unless the pod has an fsGroup).
  * @throws QuorateError as `sendLoginRequest` and `explainJwtLoginFailure`; `file-missing`, `file-invalid`.
  */
-export const loginWithServiceAccount: AuthMethodHandler<'kubernetes'> = async (peer, auth, _surroundings, options) =>
+export const loginWithServiceAccount: AuthMethodHandler<'kubernetes'> = async (peer, auth, _loginEnv, options) =>
   submitJwt(peer, auth, await readToken(auth.file), options);
 
 /** Sends the login request and wipes the JWT. */
@@ -31,7 +31,7 @@ async function submitJwt(
   options: VaultRequestOptions,
 ): Promise<LoginResult> {
   try {
-    const refused = explainJwtLoginFailure({
+    const explainFailure = explainJwtLoginFailure({
       peer,
       mount,
       role,
@@ -39,7 +39,13 @@ async function submitJwt(
       options,
       reviewed: method === 'kubernetes',
     });
-    return await sendLoginRequest(peer, writePath('jwtLogin', { mount_point: mount }), { role, jwt }, options, refused);
+    return await sendLoginRequest(
+      peer,
+      writePath('jwtLogin', { mount_point: mount }),
+      { role, jwt },
+      options,
+      explainFailure,
+    );
   } finally {
     jwt.wipe();
   }

@@ -20,23 +20,28 @@ export async function loginAtActiveNode(
   logInAt: (peer: Peer) => Promise<LoginResult>,
   signal: AbortSignal,
 ): Promise<ClusterLoginResult> {
-  const started = Date.now();
+  const startedAt = Date.now();
   for (;;) {
-    const faults: QuorateError[] = [];
+    const errors: QuorateError[] = [];
     for (const peer of await sortLeaderFirst(peers, signal)) {
       try {
         const login = await logInAt(peer);
         return { ...login, session: openClusterSession(login.session, peers) };
       } catch (error) {
         if (!isUnavailableError(error)) throw error;
-        faults.push(error);
+        errors.push(error);
       }
     }
     // A standby that has lost its leader redirects. With a single peer, a redirect may come from a load balancer.
-    const elects = faults.some(({ code }) => code === 'not-ready' || (code === 'server-redirect' && peers.length > 1));
-    const isUnreachable = faults.every(({ code }) => code === 'server-unreachable');
-    if (Date.now() - started >= (elects ? ELECTION_TIMEOUT_MS : isUnreachable ? CONNECT_TIMEOUT_MS : 0)) {
-      throw faults.at(-1) ?? new QuorateError('cluster-unknown', 'the cluster has no peers');
+    const isElectionInProgress = errors.some(
+      ({ code }) => code === 'not-ready' || (code === 'server-redirect' && peers.length > 1),
+    );
+    const isUnreachable = errors.every(({ code }) => code === 'server-unreachable');
+    if (
+      Date.now() - startedAt >=
+      (isElectionInProgress ? ELECTION_TIMEOUT_MS : isUnreachable ? CONNECT_TIMEOUT_MS : 0)
+    ) {
+      throw errors.at(-1) ?? new QuorateError('cluster-unknown', 'the cluster has no peers');
     }
     await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
       throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');

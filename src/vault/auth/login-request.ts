@@ -23,13 +23,13 @@ export interface ClusterLoginResult extends LoginResult {
 
 /** Maps a failed login response to an error specific to the auth method, or to undefined if it is not recognised. */
 export type LoginFailureExplainer = (
-  reply: VaultResponse,
+  response: VaultResponse,
 ) => QuorateError | undefined | Promise<QuorateError | undefined>;
 
 /**
  * Sends a login request and opens a session with the returned token. A proxy's 502, 503 or 504 is retried; if the first
  * request used up a secret ID, the retry is denied.
- * @throws QuorateError the error from `understand`, if any; otherwise `denied` for rejected credentials,
+ * @throws QuorateError the error from `explainFailure`, if any; otherwise `denied` for rejected credentials,
  * `server-unsupported` if MFA is required, `sealed`, `not-ready` (a standby without an active node), `server-error`.
  */
 export async function sendLoginRequest(
@@ -37,13 +37,15 @@ export async function sendLoginRequest(
   path: string,
   body: Readonly<Record<string, unknown>>,
   options: VaultRequestOptions,
-  understand: LoginFailureExplainer = () => undefined,
+  explainFailure: LoginFailureExplainer = () => undefined,
 ): Promise<LoginResult> {
   const anonymous = peer.session();
-  const reply = await retryTransientErrors(() => anonymous.request('POST', path, body, options), options, 0);
-  if (reply.status !== 200)
-    throw findNoActiveNodeError(peer, reply) ?? (await understand(reply)) ?? toLoginError(peer, path, reply);
-  const auth = parseAuthResponse(reply.body);
+  const response = await retryTransientErrors(() => anonymous.request('POST', path, body, options), options, 0);
+  if (response.status !== 200)
+    throw (
+      findNoActiveNodeError(peer, response) ?? (await explainFailure(response)) ?? toLoginError(peer, path, response)
+    );
+  const auth = parseAuthResponse(response.body);
   if (auth === undefined) {
     throw new QuorateError('server-unsupported', `${peer.name} returned no token for ${path}`, {
       hint: 'The server may require MFA, which quorate does not support: log in with bao, and use that token.',
@@ -60,29 +62,29 @@ export async function sendLoginRequest(
 
 /** Returns `not-ready` if a standby has no active node to forward to, as during an election (both servers). */
 export function findNoActiveNodeError({ name }: Peer, { status, errors }: VaultResponse): QuorateError | undefined {
-  const away = status >= 500 && errors.some((line) => /not active|no active|leader|standby/i.test(line));
-  if (!away) return undefined;
+  const hasNoActiveNode = status >= 500 && errors.some((line) => /not active|no active|leader|standby/i.test(line));
+  if (!hasNoActiveNode) return undefined;
   return new QuorateError('not-ready', `cannot log in: ${name} finds no active node`, {
     hint: 'An election takes a few seconds, unless too many peers are offline. Run quorate status.',
   });
 }
 
-function toLoginError(peer: Peer, path: string, reply: VaultResponse): QuorateError {
-  const says = (text: RegExp): boolean => reply.errors.some((line) => text.test(line));
-  if (reply.status === 400 && says(/\binvalid\b.*\b(id|password|credential)/i)) {
+function toLoginError(peer: Peer, path: string, response: VaultResponse): QuorateError {
+  const hasError = (text: RegExp): boolean => response.errors.some((line) => text.test(line));
+  if (response.status === 400 && hasError(/\binvalid\b.*\b(id|password|credential)/i)) {
     return new QuorateError('denied', `${peer.name} refused the credentials for ${path}`, {
       hint: 'Check that the credentials are correct, and not used up or expired.',
     });
   }
-  if (says(/CIDR/)) {
+  if (hasError(/CIDR/)) {
     return new QuorateError('denied', `${peer.name} does not allow login at ${path} from this machine's address`, {
       hint: "Run the command from a network in the role's bound CIDRs, or add this network to them.",
     });
   }
-  if (reply.status === 403) {
-    return new QuorateError('denied', `${peer.name} denied POST ${path}: ${reply.errors.join('; ')}`, {
+  if (response.status === 403) {
+    return new QuorateError('denied', `${peer.name} denied POST ${path}: ${response.errors.join('; ')}`, {
       hint: `Check that the auth method is enabled at this mount, in this namespace: ${getVaultCliName()} auth list.`,
     });
   }
-  return toResponseError(peer.name, `POST ${path}`, reply);
+  return toResponseError(peer.name, `POST ${path}`, response);
 }

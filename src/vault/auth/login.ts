@@ -22,12 +22,8 @@ const METHODS: { readonly [M in AuthMethod]: () => AuthMethodHandler<M> | Promis
  * `server-unsupported` (the server requires MFA); `not-ready` (a standby without an active node); the file errors of
  * `readSecretFile`; `program-failed` (the token helper); and the errors of the peer's requests.
  */
-export async function loginToPeer(
-  peer: Peer,
-  auth: AuthSettings,
-  surroundings: LoginEnvironment,
-): Promise<LoginResult> {
-  const { signal } = surroundings;
-  const method = (await METHODS[auth.method]()) as AuthMethodHandler<AuthMethod>;
-  return method(peer, auth, surroundings, { signal });
+export async function loginToPeer(peer: Peer, auth: AuthSettings, loginEnv: LoginEnvironment): Promise<LoginResult> {
+  const { signal } = loginEnv;
+  const handler = (await METHODS[auth.method]()) as AuthMethodHandler<AuthMethod>;
+  return handler(peer, auth, loginEnv, { signal });
 }

@@ -7,7 +7,7 @@ import { createVaultRequestHelpers } from '../cluster/peer-session.ts';
 export class Reauthenticator<L> {
   current: L;
   readonly #replace: (rejected: L) => Promise<L>;
-  #replacing: Promise<void> | undefined;
+  #pendingReplacement: Promise<void> | undefined;
 
   /** @param replace logs in again, and releases the rejected login. */
   constructor(first: L, replace: (rejected: L) => Promise<L>) {
@@ -19,16 +19,16 @@ export class Reauthenticator<L> {
    * Sends a request, and resends it once with a new token if the token was unknown: the server then did not execute it.
    */
   async send(request: (login: L) => Promise<VaultResponse>): Promise<VaultResponse> {
-    const used = this.current;
-    const reply = await request(used);
-    if (!isInvalidTokenResponse(reply)) return reply;
-    if (used === this.current) {
+    const usedLogin = this.current;
+    const response = await request(usedLogin);
+    if (!isInvalidTokenResponse(response)) return response;
+    if (usedLogin === this.current) {
       // Concurrent requests share one login.
-      await (this.#replacing ??= this.#replace(used)
+      await (this.#pendingReplacement ??= this.#replace(usedLogin)
         .then((next) => {
           this.current = next;
         })
-        .finally(() => (this.#replacing = undefined)));
+        .finally(() => (this.#pendingReplacement = undefined)));
     }
     return request(this.current);
   }
@@ -45,29 +45,29 @@ export function createReauthenticatingSession(session: PeerSession, logIn: () =>
     return next;
   });
 
-  const within = (enter: (login: PeerSession) => PeerSession): PeerSession => {
+  const createScopedSession = (scope: (login: PeerSession) => PeerSession): PeerSession => {
     const request = (
       method: HttpMethod,
       path: string,
       body?: unknown,
       options?: VaultRequestOptions,
-    ): Promise<VaultResponse> => sessions.send((login) => enter(login).request(method, path, body, options));
+    ): Promise<VaultResponse> => sessions.send((login) => scope(login).request(method, path, body, options));
     /** A stream can be sent only once, so the token is checked first. */
-    const checked = async ({ signal }: VaultRequestOptions = {}): Promise<PeerSession> => {
+    const getCheckedSession = async ({ signal }: VaultRequestOptions = {}): Promise<PeerSession> => {
       await request(...apiCall('tokenLookupSelf'), undefined, { signal });
-      return enter(sessions.current);
+      return scope(sessions.current);
     };
     return {
       peer: session.peer,
       ...createVaultRequestHelpers(() => session.peer.name, request),
-      download: async (path, sink, options) => (await checked(options)).download(path, sink, options),
-      upload: async (path, source, options) => (await checked(options)).upload(path, source, options),
-      inNamespace: (namespace) => within((login) => login.inNamespace(namespace)),
-      at: (peer) => enter(sessions.current).at(peer),
+      download: async (path, sink, options) => (await getCheckedSession(options)).download(path, sink, options),
+      upload: async (path, source, options) => (await getCheckedSession(options)).upload(path, source, options),
+      inNamespace: (namespace) => createScopedSession((login) => login.inNamespace(namespace)),
+      at: (peer) => scope(sessions.current).at(peer),
       close: () => {
         sessions.current.close();
       },
     };
   };
-  return within((login) => login);
+  return createScopedSession((login) => login);
 }

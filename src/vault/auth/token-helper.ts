@@ -17,11 +17,11 @@ const RETURN = 0x0d;
  * missing.
  */
 export async function findTokenHelper(env: Environment, home: string): Promise<string | undefined> {
-  const named = readVaultPathVariable(env, 'CONFIG_PATH');
-  const files = named === undefined ? [join(home, '.bao'), join(home, '.vault')] : [named];
+  const configPath = readVaultPathVariable(env, 'CONFIG_PATH');
+  const files = configPath === undefined ? [join(home, '.bao'), join(home, '.vault')] : [configPath];
   for (const file of files) {
     const text = await readTextFile(file).catch((error: unknown) => {
-      if (named === undefined && isQuorateError(error, 'file-missing')) return undefined;
+      if (configPath === undefined && isQuorateError(error, 'file-missing')) return undefined;
       throw error;
     });
     const helper = text === undefined ? undefined : parseTokenHelperSetting(text, file);
@@ -90,12 +90,12 @@ export async function runTokenHelper(helper: string, env: Environment, signal?: 
 
 /** Returns the helper's output without trailing line breaks. */
 function parseHelperOutput(chunks: readonly Uint8Array[]): Secret {
-  const all = concatBytes(chunks);
+  const output = concatBytes(chunks);
   try {
-    let { length } = all;
-    while (length > 0 && (all[length - 1] === NEWLINE || all[length - 1] === RETURN)) length -= 1;
-    return new Secret(all.subarray(0, length));
+    let { length } = output;
+    while (length > 0 && (output[length - 1] === NEWLINE || output[length - 1] === RETURN)) length -= 1;
+    return new Secret(output.subarray(0, length));
   } finally {
-    all.fill(0);
+    output.fill(0);
   }
 }

@@ -22,26 +22,26 @@ export const requestTokenLookupSelf = (session: Requester, options?: VaultReques
  * @throws QuorateError as `toResponseError`.
  */
 export async function lookUpOwnToken(session: Requester, options?: VaultRequestOptions): Promise<ResponseFields> {
-  const reply = await requestTokenLookupSelf(session, options);
-  if (reply.status !== 200) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, reply);
-  return getResponseData(reply);
+  const response = await requestTokenLookupSelf(session, options);
+  if (response.status !== 200) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, response);
+  return getResponseData(response);
 }
 
 export const isRootToken = ({ policies }: ResponseFields): boolean =>
   Array.isArray(policies) && policies.includes('root');
 
 /** Whether the server itself rejected the token. A proxy's denial has no error text. */
-export const isTokenRejected = (reply: VaultResponse): boolean =>
-  reply.errors.length > 0 && isInvalidTokenResponse(reply);
+export const isTokenRejected = (response: VaultResponse): boolean =>
+  response.errors.length > 0 && isInvalidTokenResponse(response);
 
 /**
  * Whether a `lookup-self` reply describes another token than the one that was sent. Vault Agent and Vault Proxy put their
  * auto-auth token on every request with `use_auto_auth_token = "force"`, and remove its accessor from the reply
  * (OpenBao 2.7.2, Vault 2.0.1).
  */
-export function isTokenReplacedByVaultAgent(reply: VaultResponse, accessor?: string): boolean {
-  const actual = getResponseData(reply)['accessor'];
-  return reply.status === 200 && (actual === undefined || (accessor !== undefined && actual !== accessor));
+export function isTokenReplacedByVaultAgent(response: VaultResponse, accessor?: string): boolean {
+  const actual = getResponseData(response)['accessor'];
+  return response.status === 200 && (actual === undefined || (accessor !== undefined && actual !== accessor));
 }
 
 /** The result of a renewal. */
@@ -62,16 +62,16 @@ export async function renewOwnToken(
   options?: VaultRequestOptions,
 ): Promise<RenewalResult> {
   const body = incrementMs === undefined ? {} : { increment: `${Math.ceil(incrementMs / 1000)}s` };
-  const reply = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
+  const response = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
   // In a token's last second, both servers answer with status 500.
-  const isPastMaximum = reply.errors.some((line) => line.includes('past the max TTL'));
-  if (isPastMaximum || isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
-  if (reply.status === 400 || (reply.status === 403 && reply.errors.length > 0)) {
+  const isPastMaximum = response.errors.some((line) => line.includes('past the max TTL'));
+  if (isPastMaximum || isTokenRejected(response)) return { ttlMs: 0, isFinal: true };
+  if (response.status === 400 || (response.status === 403 && response.errors.length > 0)) {
     const seconds = Number((await lookUpOwnToken(session, options))['ttl'] ?? 0);
     return { ttlMs: seconds === 0 ? Infinity : seconds * 1000, isFinal: true };
   }
-  if (reply.status !== 200) throw toResponseError('the server', `POST ${RENEW_PATH}`, reply);
-  const ttlMs = Number(getResponseSection(reply, 'auth')['lease_duration'] ?? 0) * 1000;
+  if (response.status !== 200) throw toResponseError('the server', `POST ${RENEW_PATH}`, response);
+  const ttlMs = Number(getResponseSection(response, 'auth')['lease_duration'] ?? 0) * 1000;
   // The server rounds to whole seconds.
   return { ttlMs, isFinal: incrementMs !== undefined && ttlMs < incrementMs - 1000 };
 }
@@ -92,16 +92,16 @@ export async function revokeOwnToken(
   accessor?: string,
   options?: VaultRequestOptions,
 ): Promise<TokenRevocationResult> {
-  const limited = { timeout: REVOKE_TIMEOUT_MS, ...options };
-  const before = await requestTokenLookupSelf(session, limited);
+  const requestOptions = { timeout: REVOKE_TIMEOUT_MS, ...options };
+  const before = await requestTokenLookupSelf(session, requestOptions);
   if (isTokenRejected(before)) return 'rejected';
   if (isTokenReplacedByVaultAgent(before, accessor)) return 'substituted';
   if (before.status !== 200 && before.status !== 403) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, before);
   // If the response is lost, the following lookup determines the outcome.
   await session
-    .request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true })
+    .request(...apiCall('tokenRevokeSelf'), {}, { ...requestOptions, repeatable: true })
     .catch(rethrowUnlessQuorateError);
-  return isTokenRejected(await requestTokenLookupSelf(session, limited)) ? 'revoked' : 'valid';
+  return isTokenRejected(await requestTokenLookupSelf(session, requestOptions)) ? 'revoked' : 'valid';
 }
 
 /** Runs `revokeOwnToken`. @returns whether the server is known to reject the token now. Throws only bugs. */

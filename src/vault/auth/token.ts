@@ -16,9 +16,9 @@ import { retryTransientErrors } from '../http/retry-transient.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
 /** Logs in with an existing token, or without one through Vault Agent or Vault Proxy. */
-export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, surroundings, options) => {
-  const { env, unchecked = false } = surroundings;
-  const token = await findExistingToken(surroundings);
+export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, loginEnv, options) => {
+  const { env, unchecked = false } = loginEnv;
+  const token = await findExistingToken(loginEnv);
   if (token !== undefined) return loginWithToken(peer, token, options, unchecked);
   // Ceremonies talk to the peers themselves, where a request without a token would only be audited as denied.
   const mayBeAgent = unchecked || readVaultVariable(env, 'AGENT_ADDR') !== undefined;
@@ -36,12 +36,15 @@ export const loginWithTokenFile: AuthMethodHandler<'token-file'> = async (peer, 
 /** Returns a session without a token, if an agent adds its auto-auth token to requests. */
 async function loginWithAutoAuth(peer: Peer, options: VaultRequestOptions): Promise<LoginResult | undefined> {
   const session = peer.session();
-  const reply = await retryTransientErrors(() => requestTokenLookupSelf(session, options), options, 0).catch(
+  const response = await retryTransientErrors(() => requestTokenLookupSelf(session, options), options, 0).catch(
     rethrowUnexpected,
   );
-  if (reply === undefined || (reply.status !== 200 && (reply.status !== 403 || isInvalidTokenResponse(reply))))
+  if (
+    response === undefined ||
+    (response.status !== 200 && (response.status !== 403 || isInvalidTokenResponse(response)))
+  )
     return undefined;
-  const policies = reply.status === 200 ? parseTokenLookup(peer.name, getResponseData(reply)).policies : [];
+  const policies = response.status === 200 ? parseTokenLookup(peer.name, getResponseData(response)).policies : [];
   return { session, accessor: undefined, policies, own: false };
 }
 
@@ -78,32 +81,32 @@ async function loginWithToken(
  * @throws QuorateError `file-mode` for a token file that others can read; `program-failed`.
  */
 async function findExistingToken(
-  surroundings: Readonly<{ env: Environment; home: string; signal?: AbortSignal | undefined }>,
+  loginEnv: Readonly<{ env: Environment; home: string; signal?: AbortSignal | undefined }>,
 ): Promise<Secret | undefined> {
-  const { env, home, signal } = surroundings;
-  const given = readVaultVariable(env, 'TOKEN');
-  if (given !== undefined) return Secret.fromText(given);
+  const { env, home, signal } = loginEnv;
+  const envToken = readVaultVariable(env, 'TOKEN');
+  if (envToken !== undefined) return Secret.fromText(envToken);
   const helper = await findTokenHelper(env, home);
-  const found =
+  const token =
     helper === undefined ? await readDefaultTokenFile(env, home) : await runTokenHelper(helper, env, signal);
-  return found !== undefined && found.length > 0 ? found : undefined;
+  return token !== undefined && token.length > 0 ? token : undefined;
 }
 
 async function readDefaultTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
-  const named = readVaultPathVariable(env, 'TOKEN_PATH');
-  const file = named === undefined ? join(home, '.vault-token') : resolve(named);
+  const configuredPath = readVaultPathVariable(env, 'TOKEN_PATH');
+  const file = configuredPath === undefined ? join(home, '.vault-token') : resolve(configuredPath);
   try {
-    return await readSecretFile(file, { form: 'word', allowsGroupRead: named !== undefined });
+    return await readSecretFile(file, { form: 'word', allowsGroupRead: configuredPath !== undefined });
   } catch (error) {
-    if (named === undefined && isQuorateError(error, 'file-missing')) return undefined;
+    if (configuredPath === undefined && isQuorateError(error, 'file-missing')) return undefined;
     throw error;
   }
 }
 
 /** Allows only visible ASCII in a token, to prevent header injection. */
 function checkToken(token: Secret): void {
-  const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
-  if (!fine) {
+  const isValid = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
+  if (!isValid) {
     throw new QuorateError('file-invalid', 'the Vault token is empty or contains invalid characters', {
       hint: `Provide the token as one line without spaces, as ${getVaultCliName()} login stores it.`,
     });

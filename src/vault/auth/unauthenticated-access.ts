@@ -20,10 +20,10 @@ export async function allowsUnauthenticatedAccess(
   const command = purpose === 'generate-root' ? 'readRootAttempt' : 'readRotationStatus';
   const [method, path] = apiCall(command, { operation: endpoint });
   const anonymous = peer.session();
-  const reply = await anonymous.request(method, path, undefined, { signal });
+  const response = await anonymous.request(method, path, undefined, { signal });
   // Without a token: 403, on some releases 400 `missing client token`.
-  if (reply.status === 403 || reply.errors.some((line) => line.includes('missing client token'))) return false;
+  if (response.status === 403 || response.errors.some((line) => line.includes('missing client token'))) return false;
   // A seal without recovery keys returns 400, even without a token.
-  if (reply.status === 200 || reply.status === 400) return true;
-  throw toResponseError(peer.name, `GET ${path}`, reply);
+  if (response.status === 200 || response.status === 400) return true;
+  throw toResponseError(peer.name, `GET ${path}`, response);
 }

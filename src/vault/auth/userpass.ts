@@ -7,8 +7,13 @@ import { sendLoginRequest } from './login-request.ts';
 import type { Secret } from '../../core/secret.ts';
 
 /** Logs in with a password from an owner-only file or from a prompt. */
-export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (peer, auth, { password: ask }, options) => {
-  const password = await readPassword(auth, ask);
+export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (
+  peer,
+  auth,
+  { password: promptForPassword },
+  options,
+) => {
+  const password = await readPassword(auth, promptForPassword);
   try {
     const path = writePath('userpassLogin', { mount_point: auth.mount, username: auth.username });
     return await sendLoginRequest(peer, path, { password }, options);
@@ -19,11 +24,11 @@ export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (peer, aut
 
 async function readPassword(
   auth: AuthMethodSettings<'userpass'>,
-  ask: (() => Promise<Secret>) | undefined,
+  promptForPassword: (() => Promise<Secret>) | undefined,
 ): Promise<Secret> {
   const file = auth['password-file'];
   if (file !== undefined) return readSecretFile(file);
-  if (ask !== undefined) return ask();
+  if (promptForPassword !== undefined) return promptForPassword();
   throw new QuorateError('token-missing', `no password was provided for ${auth.username}`, {
     hint: 'Set password-file to a file with mode 0600, or run the command in a terminal.',
   });

@@ -19,24 +19,25 @@ const UNWRAP = endpointPath('unwrap');
  */
 export async function unwrapSecretId(
   peer: Peer,
-  wrapping: Secret,
+  wrappingToken: Secret,
   mount: string,
   options: VaultRequestOptions,
 ): Promise<Secret> {
   const anonymous = peer.session();
   const lookup = apiCall('lookUpWrappingToken');
-  const look = await anonymous.request(...lookup, { token: wrapping }, { ...options, repeatable: true });
-  if (look.status >= 500) throw findNoActiveNodeError(peer, look) ?? toResponseError(peer.name, `POST ${LOOKUP}`, look);
-  if (look.status !== 200) throw unusableWrappingTokenError('the wrapping token is no longer valid');
-  const path = new ResponseFieldReader(unwrapResponseData(look.body)).textIfAny('creation_path') ?? '';
+  const lookupResponse = await anonymous.request(...lookup, { token: wrappingToken }, { ...options, repeatable: true });
+  if (lookupResponse.status >= 500)
+    throw findNoActiveNodeError(peer, lookupResponse) ?? toResponseError(peer.name, `POST ${LOOKUP}`, lookupResponse);
+  if (lookupResponse.status !== 200) throw unusableWrappingTokenError('the wrapping token is no longer valid');
+  const path = new ResponseFieldReader(unwrapResponseData(lookupResponse.body)).textIfAny('creation_path') ?? '';
   if (!isSecretIdPath(path, mount))
     throw unusableWrappingTokenError(`the wrapping token was not created for a secret ID of auth/${mount}`);
-  const session = peer.session(wrapping);
+  const session = peer.session(wrappingToken);
   try {
-    const reply = await unwrap(session, options);
-    if (reply.status >= 500) throw toResponseError(peer.name, `POST ${UNWRAP}`, reply);
-    if (reply.status !== 200) throw unusableWrappingTokenError('another client has just unwrapped it');
-    const secretId = new ResponseFieldReader(unwrapResponseData(reply.body)).textIfAny('secret_id');
+    const response = await unwrap(session, options);
+    if (response.status >= 500) throw toResponseError(peer.name, `POST ${UNWRAP}`, response);
+    if (response.status !== 200) throw unusableWrappingTokenError('another client has just unwrapped it');
+    const secretId = new ResponseFieldReader(unwrapResponseData(response.body)).textIfAny('secret_id');
     if (secretId === undefined || secretId === '')
       throw unusableWrappingTokenError('the unwrapped response contains no secret ID');
     return Secret.fromText(secretId);
@@ -49,14 +50,14 @@ async function unwrap(
   session: ReturnType<Peer['session']>,
   options: VaultRequestOptions,
 ): ReturnType<typeof session.request> {
-  const seen = { sent: false };
+  const state = { sent: false };
   const onSent = (): void => {
-    seen.sent = true;
+    state.sent = true;
   };
   try {
     return await session.request(...apiCall('unwrap'), {}, { ...options, onSent });
   } catch (error) {
-    if (!seen.sent || !isQuorateError(error) || error.code === 'bug') throw error;
+    if (!state.sent || !isQuorateError(error) || error.code === 'bug') throw error;
     throw new QuorateError('outcome-unknown', 'the request to unwrap the secret ID was sent, but no response arrived', {
       hint: 'The secret ID may have been unwrapped and lost: destroy it on the server, and issue a new one.',
     });
@@ -65,12 +66,12 @@ async function unwrap(
 
 /** Matches `auth/MOUNT/role/NAME/secret-id`. The creation path omits the namespace (OpenBao 2.7.2). */
 function isSecretIdPath(path: string, mount: string): boolean {
-  const start = `auth/${mount}/role/`;
-  return path.startsWith(start) && /^[^/]+\/secret-id$/.test(path.slice(start.length));
+  const prefix = `auth/${mount}/role/`;
+  return path.startsWith(prefix) && /^[^/]+\/secret-id$/.test(path.slice(prefix.length));
 }
 
-function unusableWrappingTokenError(why: string): QuorateError {
-  return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${why}`, {
+function unusableWrappingTokenError(reason: string): QuorateError {
+  return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${reason}`, {
     hint: "Unless the wrapping token expired or an earlier run unwrapped it, treat the secret ID as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new secret ID.",
   });
 }

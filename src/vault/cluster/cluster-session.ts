@@ -39,40 +39,42 @@ export function openClusterSession(login: PeerSession, peers: readonly Peer[]): 
   return createRoutedSession({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
 }
 
-function createRoutedSession(place: ClusterRouting, login: PeerSession): ClusterSession {
+function createRoutedSession(routing: ClusterRouting, login: PeerSession): ClusterSession {
   const logins = new Map([[login.peer, login]]);
-  const at = (peer: Peer): PeerSession => {
-    const there = logins.get(peer) ?? login.at(peer);
-    logins.set(peer, there);
-    return there;
+  const sessionAt = (peer: Peer): PeerSession => {
+    const peerSession = logins.get(peer) ?? login.at(peer);
+    logins.set(peer, peerSession);
+    return peerSession;
   };
-  const within = (enter: (session: PeerSession) => PeerSession): ClusterSession => {
-    const here = (): PeerSession => enter(at(place.peer));
+  const createScopedSession = (scope: (session: PeerSession) => PeerSession): ClusterSession => {
+    const currentSession = (): PeerSession => scope(sessionAt(routing.peer));
     const request = (
       method: HttpMethod,
       path: string,
       body?: unknown,
       options: VaultRequestOptions = {},
     ): Promise<VaultResponse> => {
-      const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomUUID() };
+      const keyedOptions = { ...options, idempotencyKey: options.idempotencyKey ?? randomUUID() };
       const send = (): Promise<VaultResponse> =>
-        sendToActiveNode(place, method, keyed, (sent) => here().request(method, path, body, sent));
+        sendToActiveNode(routing, method, keyedOptions, (sendOptions) =>
+          currentSession().request(method, path, body, sendOptions),
+        );
       return (options.repeatable ?? isRead(method)) ? retryTransientErrors(send, options) : send();
     };
     return {
       get peer() {
-        return place.peer;
+        return routing.peer;
       },
-      ...createVaultRequestHelpers(() => place.peer.name, request),
-      download: (path, sink, options) => here().download(path, sink, options),
-      upload: (path, source, options) => here().upload(path, source, options),
-      inNamespace: (namespace) => within((session) => session.inNamespace(namespace)),
+      ...createVaultRequestHelpers(() => routing.peer.name, request),
+      download: (path, sink, options) => currentSession().download(path, sink, options),
+      upload: (path, source, options) => currentSession().upload(path, source, options),
+      inNamespace: (namespace) => createScopedSession((session) => session.inNamespace(namespace)),
       at: (peer) => login.at(peer),
-      withToken: (token) => createRoutedSession(place, place.peer.session(token)),
+      withToken: (token) => createRoutedSession(routing, routing.peer.session(token)),
       async atOthers(method, path, body, options) {
-        const others = place.peers.filter((peer) => peer !== place.peer);
-        const asked = others.map((peer) => enter(at(peer)).request(method, path, body, options));
-        const outcomes = await Promise.allSettled(asked);
+        const others = routing.peers.filter((peer) => peer !== routing.peer);
+        const requests = others.map((peer) => scope(sessionAt(peer)).request(method, path, body, options));
+        const outcomes = await Promise.allSettled(requests);
         return others.map((peer, index) => {
           const outcome = outcomes[index];
           return { peer, reply: outcome?.status === 'fulfilled' ? outcome.value : undefined };
@@ -83,49 +85,61 @@ function createRoutedSession(place: ClusterRouting, login: PeerSession): Cluster
       },
     };
   };
-  return within((session) => session);
+  return createScopedSession((session) => session);
 }
 
 const isRead = (method: HttpMethod): boolean => method === 'GET' || method === 'LIST';
 
 /** Sends a request to the active node, following leader changes. */
 async function sendToActiveNode(
-  place: ClusterRouting,
+  routing: ClusterRouting,
   method: HttpMethod,
   options: VaultRequestOptions,
   send: (options: VaultRequestOptions) => Promise<VaultResponse>,
 ): Promise<VaultResponse> {
-  const { peers } = place;
+  const { peers } = routing;
   const { signal } = options;
   const repeatable = options.repeatable ?? isRead(method);
-  const look = async (): Promise<{ readonly moved: boolean; readonly elects: boolean }> => {
-    const { leader, hopeful } = await findLeader([place.peer, ...peers.filter((one) => one !== place.peer)], signal);
-    place.looked = Date.now();
-    const moved = leader !== undefined && leader !== place.peer;
-    if (moved) place.peer = leader;
+  const refreshLeader = async (): Promise<{ readonly moved: boolean; readonly elects: boolean }> => {
+    const { leader, hopeful } = await findLeader(
+      [routing.peer, ...peers.filter((one) => one !== routing.peer)],
+      signal,
+    );
+    routing.looked = Date.now();
+    const moved = leader !== undefined && leader !== routing.peer;
+    if (moved) routing.peer = leader;
     return { moved, elects: leader === undefined && hopeful };
   };
-  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - place.looked > LEADER_CACHE_TTL_MS)
-    await look();
-  let waited = 0;
-  for (let moves = 0; ;) {
-    const outcome = await attemptRequest({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
+  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - routing.looked > LEADER_CACHE_TTL_MS)
+    await refreshLeader();
+  let waitedMs = 0;
+  for (let leaderChanges = 0; ;) {
+    const outcome = await attemptRequest(
+      { ...options, progress: routing.progress },
+      repeatable,
+      peers.length > 1,
+      send,
+    );
     if ('reply' in outcome && !isUnavailableResponse(outcome.reply)) return outcome.reply;
     const isLeaderless = 'reply' in outcome && isNoActiveNodeResponse(outcome.reply);
-    const { moved, elects } = isLeaderless || peers.length > 1 ? await look() : { moved: false, elects: false };
-    if (moved && moves < 2 * peers.length) {
-      moves += 1;
+    const { moved, elects } =
+      isLeaderless || peers.length > 1 ? await refreshLeader() : { moved: false, elects: false };
+    if (moved && leaderChanges < 2 * peers.length) {
+      leaderChanges += 1;
       continue;
     }
     // Unless an election is in progress, the outcome is final.
-    if (!(elects || isLeaderless) || waited >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)) {
+    if (
+      !(elects || isLeaderless) ||
+      waitedMs >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)
+    ) {
       if ('reply' in outcome) return outcome.reply;
       throw outcome.fault;
     }
     await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
       throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');
     });
-    waited += ELECTION_POLL_INTERVAL_MS;
+    waitedMs += ELECTION_POLL_INTERVAL_MS;
   }
 }
 
@@ -138,9 +152,9 @@ async function attemptRequest(
   isCluster: boolean,
   send: (options: VaultRequestOptions) => Promise<VaultResponse>,
 ): Promise<Outcome> {
-  const seen = { sent: false };
+  const state = { sent: false };
   const onSent = (): void => {
-    seen.sent = true;
+    state.sent = true;
     options.onSent?.();
   };
   try {
@@ -149,9 +163,9 @@ async function attemptRequest(
     if (!isQuorateError(error)) throw error;
     // A standby that has lost its leader redirects to the last known one without executing the request. So does a load
     // balancer.
-    const turnedAway = error.code === 'server-redirect' && isCluster;
+    const isRedirected = error.code === 'server-redirect' && isCluster;
     const isUnreachable = error.code === 'server-unreachable' || error.code === 'server-timeout';
-    if (turnedAway || (isUnreachable && (repeatable || !seen.sent))) return { fault: error };
+    if (isRedirected || (isUnreachable && (repeatable || !state.sent))) return { fault: error };
     throw error;
   }
 }
@@ -160,6 +174,6 @@ async function attemptRequest(
  * Reports whether the request was not executed because the peer is sealed, lags behind or has no active node to forward
  * to.
  */
-function isUnavailableResponse(reply: VaultResponse): boolean {
-  return reply.status === 503 || reply.status === 412 || isNoActiveNodeResponse(reply);
+function isUnavailableResponse(response: VaultResponse): boolean {
+  return response.status === 503 || response.status === 412 || isNoActiveNodeResponse(response);
 }

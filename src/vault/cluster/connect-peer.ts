@@ -13,7 +13,7 @@ import {
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
 import { findAutoUnsealError } from '../responses/auto-unseal-error.ts';
-import { setProductForHints } from './detect-vault-or-bao-cli.ts';
+import { rememberServerProduct } from './detect-vault-or-bao-cli.ts';
 import { openPeerSession, requireSuccessStatus } from './peer-session.ts';
 import type { PeerSettings } from './peer-settings.ts';
 
@@ -30,28 +30,28 @@ export function connectPeer(settings: PeerSettings): Peer {
   const { name } = settings;
   const client = new VaultClient(settings);
   /** Cached, because it does not change while the peer runs. */
-  let known: ServerInfo | undefined;
+  let serverInfo: ServerInfo | undefined;
 
   const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
-    const reply = await client.call({ ...options, ...toCall(apiCall('status')) });
+    const response = await client.call({ ...options, ...toCall(apiCall('status')) });
     // Every server has this endpoint and it needs no token, so a 403 or 404 means a wrong base path.
     const { base, origin } = client.transport.address;
-    if (base !== '' && [403, 404].includes(reply.status)) {
+    if (base !== '' && [403, 404].includes(response.status)) {
       throw new QuorateError('server-response', `${name} has no OpenBao or Vault API under the path ${base}`, {
         hint: `Remove the path from the address: ${origin}`,
       });
     }
-    requireSuccessStatus(name, 'GET', 'sys/seal-status', reply);
-    known ??= await identify(client, reply, options);
-    setProductForHints(known.flavour);
-    return parseSealStatus(name, reply.body, known.flavour);
+    requireSuccessStatus(name, 'GET', 'sys/seal-status', response);
+    serverInfo ??= await identify(client, response, options);
+    rememberServerProduct(serverInfo.flavour);
+    return parseSealStatus(name, response.body, serverInfo.flavour);
   };
 
-  const server = async (options?: VaultRequestOptions): Promise<ServerInfo> => {
-    if (known === undefined) await sealStatus({ signal: options?.signal });
-    if (known === undefined)
+  const getServerInfo = async (options?: VaultRequestOptions): Promise<ServerInfo> => {
+    if (serverInfo === undefined) await sealStatus({ signal: options?.signal });
+    if (serverInfo === undefined)
       throw new QuorateError('bug', 'the server type is unknown after a successful status request');
-    return known;
+    return serverInfo;
   };
 
   const unsealCall = async (
@@ -59,19 +59,19 @@ export function connectPeer(settings: PeerSettings): Peer {
     options?: VaultRequestOptions,
   ): Promise<SealStatus> => {
     const call: VaultRequest = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
-    const reply = await client.call(call);
-    if (reply.status !== 200) throw toUnsealError(name, reply);
+    const response = await client.call(call);
+    if (response.status !== 200) throw toUnsealError(name, response);
     // A share has just been submitted, so send no further request to identify the server.
-    const { flavour } = known ?? identifyServer(getResponseData(reply)) ?? { flavour: 'vault' };
-    return parseSealStatus(name, reply.body, flavour);
+    const { flavour } = serverInfo ?? identifyServer(getResponseData(response)) ?? { flavour: 'vault' };
+    return parseSealStatus(name, response.body, flavour);
   };
 
   /** With a wrong base path every request gets a 403 or 404, which must not be taken for the server's response. */
-  const calls: Pick<VaultClient, 'call'> = {
+  const checkedClient: Pick<VaultClient, 'call'> = {
     async call(call) {
-      const reply = await client.call(call);
-      if (client.transport.address.base !== '' && [403, 404].includes(reply.status)) await server(call);
-      return reply;
+      const response = await client.call(call);
+      if (client.transport.address.base !== '' && [403, 404].includes(response.status)) await getServerInfo(call);
+      return response;
     },
   };
 
@@ -91,17 +91,17 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
     sealStatus,
     async health(options) {
-      const reply = await client.call({ ...options, ...toCall(apiCall('health')) });
-      return parseHealthStatus(name, reply.status, reply.body, (reply.sentAt + reply.receivedAt) / 2);
+      const response = await client.call({ ...options, ...toCall(apiCall('health')) });
+      return parseHealthStatus(name, response.status, response.body, (response.sentAt + response.receivedAt) / 2);
     },
     async leader(options) {
-      const reply = await client.call({ ...options, ...toCall(apiCall('leader')) });
-      if (reply.status === 503) {
+      const response = await client.call({ ...options, ...toCall(apiCall('leader')) });
+      if (response.status === 503) {
         throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, {
           hint: 'Unseal it first.',
         });
       }
-      return parseLeaderStatus(name, requireSuccessStatus(name, 'GET', 'sys/leader', reply).body);
+      return parseLeaderStatus(name, requireSuccessStatus(name, 'GET', 'sys/leader', response).body);
     },
     initialise: (request, options) => initialise(name, client, request, options),
     unseal(share, options = {}) {
@@ -110,9 +110,10 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
     resetUnseal: (options) => unsealCall({ reset: true }, options),
     async endpoint(purpose) {
-      return resolveEndpointPath(await server(), purpose);
+      return resolveEndpointPath(await getServerInfo(), purpose);
     },
-    session: (token) => openPeerSession({ peer, client: calls, proveNamespaces }, token?.clone(), settings.namespace),
+    session: (token) =>
+      openPeerSession({ peer, client: checkedClient, proveNamespaces }, token?.clone(), settings.namespace),
     reconnect() {
       client.transport.reconnect();
     },
@@ -123,7 +124,7 @@ export function connectPeer(settings: PeerSettings): Peer {
 
   const proveNamespaces = async (options?: VaultRequestOptions): Promise<void> => {
     // Vault's free edition ignores the namespace header and acts in the root namespace (observed on 1.14.0).
-    if (!(await server(options)).hasNamespaces) throw namespacesUnsupportedError(name);
+    if (!(await getServerInfo(options)).hasNamespaces) throw namespacesUnsupportedError(name);
   };
   return peer;
 }
@@ -137,11 +138,11 @@ async function identify(
   sealStatus: VaultResponseWithTiming,
   options?: VaultRequestOptions,
 ): Promise<ServerInfo> {
-  const said = getResponseData(sealStatus);
-  const server = identifyServer(said);
+  const statusData = getResponseData(sealStatus);
+  const server = identifyServer(statusData);
   if (server !== undefined) return server;
   const health = await client.call({ ...options, ...toCall(apiCall('health')) });
-  return identifyServer(said, getResponseData(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
+  return identifyServer(statusData, getResponseData(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
 }
 
 function namespacesUnsupportedError(name: string): QuorateError {
@@ -160,39 +161,39 @@ async function initialise(
   request: InitRequest,
   options?: VaultRequestOptions,
 ): Promise<InitResponse> {
-  const seen: { sent: boolean; raw?: Secret } = { sent: false };
-  let reply: VaultResponseWithTiming | undefined;
+  const state: { sent: boolean; raw?: Secret } = { sent: false };
+  let response: VaultResponseWithTiming | undefined;
   try {
-    reply = await client.call({
+    response = await client.call({
       ...options,
       ...toCall(apiCall('initialiseServer')),
       body: initBody(request),
       repeatable: false,
       onSent: () => {
-        seen.sent = true;
+        state.sent = true;
       },
       onRaw: (bytes) => {
-        seen.raw = new Secret(bytes);
+        state.raw = new Secret(bytes);
       },
     });
   } catch (error) {
     // Keep a complete response even if its format is unknown: it may be the only copy of the shares.
-    const kept = seen.raw !== undefined && isQuorateError(error, 'server-response');
+    const hasRawResponse = state.raw !== undefined && isQuorateError(error, 'server-response');
     // A redirect is a complete response, and means that the server was not initialised.
-    if (!kept)
-      throw seen.sent && !isQuorateError(error, 'server-redirect') ? initResponseLostError(name, error) : error;
+    if (!hasRawResponse)
+      throw state.sent && !isQuorateError(error, 'server-redirect') ? initResponseLostError(name, error) : error;
   }
-  const { raw } = seen;
-  if (reply !== undefined && reply.status !== 200) {
+  const { raw } = state;
+  if (response !== undefined && response.status !== 200) {
     raw?.wipe();
-    throw initError(name, reply);
+    throw initError(name, response);
   }
   if (raw === undefined) throw initResponseLostError(name);
-  const parts = reply === undefined ? undefined : parseInitResponse(reply.body);
+  const parsed = response === undefined ? undefined : parseInitResponse(response.body);
   return {
     raw,
-    shares: (parts?.shares ?? []).map((share) => Secret.fromText(share)),
-    rootToken: Secret.fromText(parts?.rootToken ?? ''),
+    shares: (parsed?.shares ?? []).map((share) => Secret.fromText(share)),
+    rootToken: Secret.fromText(parsed?.rootToken ?? ''),
   };
 }
 
@@ -204,24 +205,24 @@ function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
     : { ...common, secret_shares: shares, secret_threshold: threshold, pgp_keys: pgpKeys };
 }
 
-function initError(name: string, reply: VaultResponseWithTiming): QuorateError {
-  if (reply.errors.some((line) => line.includes('already initialized'))) {
+function initError(name: string, response: VaultResponseWithTiming): QuorateError {
+  if (response.errors.some((line) => line.includes('already initialized'))) {
     return new QuorateError('already-initialised', `${name} is already initialised`, {
       hint: 'The key shares were issued when the server was initialised. Run quorate status to see its state.',
     });
   }
-  const said = reply.errors.length === 0 ? '' : `: ${reply.errors.join('; ')}`;
-  const message = `${name} responded to the init request with status ${reply.status}${said}`;
+  const errorText = response.errors.length === 0 ? '' : `: ${response.errors.join('; ')}`;
+  const message = `${name} responded to the init request with status ${response.status}${errorText}`;
   return new QuorateError('server-error', message, {
     hint: 'Run quorate status. If the server is now initialised, its keys are lost: wipe its storage.',
   });
 }
 
 function initResponseLostError(name: string, error?: unknown): QuorateError {
-  const why = isQuorateError(error) ? `: ${error.message}` : '';
+  const reason = isQuorateError(error) ? `: ${error.message}` : '';
   return new QuorateError(
     'init-reply-lost',
-    `the init request was sent to ${name}, but no complete response arrived${why}`,
+    `the init request was sent to ${name}, but no complete response arrived${reason}`,
     {
       hint: 'If quorate status shows the server as initialised, its key shares are lost: stop it, wipe its storage and start again.',
     },
@@ -241,23 +242,26 @@ const WRONG_SHARES_MESSAGES = [
  * Maps a failed unseal response to `not-initialised`, `share-invalid`, `shares-wrong`, an `AutoUnsealError`, or as
  * `toResponseError`.
  */
-export function toUnsealError(name: string, reply: Pick<VaultResponseWithTiming, 'status' | 'errors'>): QuorateError {
-  const says = (texts: readonly string[]): boolean =>
-    reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
-  if (says(['is not initialized'])) {
+export function toUnsealError(
+  name: string,
+  response: Pick<VaultResponseWithTiming, 'status' | 'errors'>,
+): QuorateError {
+  const hasError = (texts: readonly string[]): boolean =>
+    response.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
+  if (hasError(['is not initialized'])) {
     return new QuorateError('not-initialised', `${name} is not initialised`, { hint: 'Initialise the cluster first.' });
   }
-  if (says(INVALID_SHARE_MESSAGES)) {
+  if (hasError(INVALID_SHARE_MESSAGES)) {
     return new QuorateError('share-invalid', `${name} rejected the input: it is not a valid key share`, {
       hint: 'A share is 33 bytes: 66 hexadecimal digits or 44 base64 characters. The input did not count towards the threshold.',
     });
   }
-  const sealFailure = findAutoUnsealError(name, reply);
+  const sealFailure = findAutoUnsealError(name, response);
   if (sealFailure !== undefined) return sealFailure;
-  if (says(WRONG_SHARES_MESSAGES)) {
+  if (hasError(WRONG_SHARES_MESSAGES)) {
     return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
       hint: 'At least one share is wrong, duplicated, from another cluster, or from another rekey. Submit all shares again.',
     });
   }
-  return toResponseError(name, `POST ${UNSEAL}`, reply);
+  return toResponseError(name, `POST ${UNSEAL}`, response);
 }

@@ -17,7 +17,7 @@ export function resetVaultOrBaoDetection(env: Environment): void {
   [environment, identified, usedVaultToken] = [env, undefined, false];
 }
 
-export function setProductForHints(flavour: ServerProduct): void {
+export function rememberServerProduct(flavour: ServerProduct): void {
   identified = flavour;
 }
 

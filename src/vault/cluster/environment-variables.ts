@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseServerAddress } from '../http/address.ts';
 import { getVaultEnvVariableName } from './detect-vault-or-bao-cli.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { createFileContentGivenAsPathError } from '../../core/files/file-errors.ts';
+import { createContentAsPathError } from '../../core/files/file-errors.ts';
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
 import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
 import type { PeerSettings } from './peer-settings.ts';
@@ -41,7 +41,7 @@ export function readVaultPathVariable(env: Environment, name: string): string | 
   const value = readVaultVariable(env, name);
   const content = value === undefined ? undefined : detectFileContentGivenAsPath(value);
   if (value === undefined || content === undefined || existsSync(value)) return value;
-  throw createFileContentGivenAsPathError(content, getEffectiveVariableName(env, name));
+  throw createContentAsPathError(content, getEffectiveVariableName(env, name));
 }
 
 /** Returns the name of the variable, BAO_ or VAULT_, that takes effect. */
@@ -99,9 +99,9 @@ export function chooseProxy(
   if (configured === 'none') return {};
   const name = readVaultVariable(env, 'PROXY_ADDR') === undefined ? 'HTTP_PROXY' : 'PROXY_ADDR';
   const url = readVaultVariable(env, name);
-  const inherited = url === undefined ? undefined : parseProxyUrl(url, getEffectiveVariableName(env, name));
-  const own = configured === undefined ? undefined : parseProxyUrl(configured, 'quorate.yaml');
-  const proxy = own === undefined || own.url === inherited?.url ? inherited : own;
+  const envProxy = url === undefined ? undefined : parseProxyUrl(url, getEffectiveVariableName(env, name));
+  const configuredProxy = configured === undefined ? undefined : parseProxyUrl(configured, 'quorate.yaml');
+  const proxy = configuredProxy === undefined || configuredProxy.url === envProxy?.url ? envProxy : configuredProxy;
   if (proxy !== undefined) return { proxy };
   return omitUndefined({
     ignoredProxyVariable: GENERAL_PROXY_VARIABLES.find((variable) => (env[variable] ?? '') !== ''),
@@ -166,16 +166,16 @@ export function readTimeoutSettings(env: Environment): Pick<PeerSettings, 'timeo
 function readCaVariables(env: Environment): Pick<PeerSettings, 'ca' | 'authorities'> {
   const file = readVaultPathVariable(env, 'CACERT');
   if (file !== undefined) return { ca: file };
-  const given = readVaultVariable(env, 'CACERT_BYTES');
-  if (given !== undefined)
-    return { authorities: decodePemVariable(given, getEffectiveVariableName(env, 'CACERT_BYTES')) };
+  const value = readVaultVariable(env, 'CACERT_BYTES');
+  if (value !== undefined)
+    return { authorities: decodePemVariable(value, getEffectiveVariableName(env, 'CACERT_BYTES')) };
   const folder = readVaultPathVariable(env, 'CAPATH');
   return omitUndefined({ ca: folder });
 }
 
 /** Decodes PEM certificates, plain or base64-encoded as in Kubernetes. CI systems may escape the newlines. */
-function decodePemVariable(given: string, variable: string): string {
-  const text = given.includes('-----BEGIN') ? given : Buffer.from(given, 'base64').toString('latin1');
+function decodePemVariable(value: string, variable: string): string {
+  const text = value.includes('-----BEGIN') ? value : Buffer.from(value, 'base64').toString('latin1');
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text.replaceAll('\\n', '\n');
   throw new QuorateError('usage', `${variable} contains no PEM certificate`, {
     hint: `To give a file path, use ${variable.replace('_BYTES', '')}.`,
@@ -196,14 +196,14 @@ function assertTlsVerificationEnabled(env: Environment): void {
 /** Parses a Go duration (`90s`, `1m30s`), days or whole seconds into milliseconds. */
 function parseDuration(text: string): number {
   const seconds = /^[0-9]+$/.test(text) ? `${text}s` : text;
-  let total = 0;
+  let totalMs = 0;
   const rest = seconds.replace(/([0-9]+(?:\.[0-9]+)?)(ns|us|µs|ms|s|m|h|d)/g, (_all, amount: string, unit: string) => {
-    total += Number(amount) * (DURATION_UNITS_MS[unit] ?? 0);
+    totalMs += Number(amount) * (DURATION_UNITS_MS[unit] ?? 0);
     return '';
   });
   // A timer takes at most 2^31-1 ms.
-  if (rest !== '' || total < 1 || total > 2_147_483_647) {
+  if (rest !== '' || totalMs < 1 || totalMs > 2_147_483_647) {
     throw new QuorateError('usage', 'BAO_CLIENT_TIMEOUT or VAULT_CLIENT_TIMEOUT must be a duration such as 90s or 2m');
   }
-  return Math.round(total);
+  return Math.round(totalMs);
 }

@@ -21,13 +21,13 @@ interface LeaderSearchResult {
  * @throws QuorateError `cancelled`.
  */
 export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): Promise<LeaderSearchResult> {
-  const found = new AbortController();
+  const controller = new AbortController();
   const options = {
     timeout: HEALTH_TIMEOUT_MS,
-    signal: AbortSignal.any([found.signal, ...(signal === undefined ? [] : [signal])]),
+    signal: AbortSignal.any([controller.signal, ...(signal === undefined ? [] : [signal])]),
   };
   let hopeful = false;
-  const ask = async (peer: Peer): Promise<Peer> => {
+  const requireActive = async (peer: Peer): Promise<Peer> => {
     const { status, standby, initialised, sealed } = await peer.health(options);
     if (initialised && !sealed) hopeful = true;
     if (status === 200 && !standby) return peer;
@@ -35,17 +35,17 @@ export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): 
   };
   try {
     const [first, ...others] = peers;
-    const asked = first === undefined ? [] : [ask(first)];
-    const waited = pause(FIRST_PEER_HEAD_START_MS, undefined, { signal: found.signal });
-    const early = await Promise.race([...asked, waited].map((one) => one.catch(() => undefined)));
-    const leader = early ?? (await Promise.any([...asked, ...others.map(ask)]));
+    const firstChecks = first === undefined ? [] : [requireActive(first)];
+    const headStart = pause(FIRST_PEER_HEAD_START_MS, undefined, { signal: controller.signal });
+    const earlyLeader = await Promise.race([...firstChecks, headStart].map((one) => one.catch(() => undefined)));
+    const leader = earlyLeader ?? (await Promise.any([...firstChecks, ...others.map(requireActive)]));
     return { leader, hopeful };
   } catch (error) {
     if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while looking for the active node');
-    const faults: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
-    if (faults.some((one) => !isQuorateError(one) || one.code === 'bug')) throw error;
+    const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
+    if (errors.some((one) => !isQuorateError(one) || one.code === 'bug')) throw error;
     return { leader: undefined, hopeful };
   } finally {
-    found.abort();
+    controller.abort();
   }
 }

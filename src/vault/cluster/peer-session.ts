@@ -32,7 +32,7 @@ export function openPeerSession(
   namespace: string | undefined,
 ): PeerSession {
   const { peer, client } = host;
-  const inner = namespace === undefined ? '' : namespace.replace(/^\/+|\/+$/g, '');
+  const namespacePath = namespace === undefined ? '' : namespace.replace(/^\/+|\/+$/g, '');
 
   const request = async (
     method: HttpMethod,
@@ -40,13 +40,13 @@ export function openPeerSession(
     body?: unknown,
     options?: VaultRequestOptions,
   ): Promise<VaultResponseWithTiming> => {
-    if (inner !== '') await host.proveNamespaces(options);
-    const call: VaultRequest = { ...options, method, path, body, token, namespace: inner };
+    if (namespacePath !== '') await host.proveNamespaces(options);
+    const call: VaultRequest = { ...options, method, path, body, token, namespace: namespacePath };
     const send = (): Promise<VaultResponseWithTiming> =>
       isUnpaginatedListRequest(method, options)
         ? readAllListPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }))
         : client.call(call);
-    return inner !== '' && isBuiltInMountPath(path) ? retryUntilMountIsReady(send, options) : send();
+    return namespacePath !== '' && isBuiltInMountPath(path) ? retryUntilMountIsReady(send, options) : send();
   };
 
   /** Sends a streaming request once. The caller hashes the data. */
@@ -54,15 +54,15 @@ export function openPeerSession(
     method: 'GET' | 'POST',
     path: string,
     options: VaultRequestOptions | undefined,
-    way: Pick<VaultRequest, 'sink' | 'source'>,
+    transfer: Pick<VaultRequest, 'sink' | 'source'>,
   ): Promise<void> => {
-    if (inner !== '') await host.proveNamespaces(options);
-    const common = { method, path, token, namespace: inner, repeatable: false };
+    if (namespacePath !== '') await host.proveNamespaces(options);
+    const common = { method, path, token, namespace: namespacePath, repeatable: false };
     requireSuccessStatus(
       peer.name,
       method,
       path,
-      await client.call({ timeout: STREAM_TIMEOUT_MS, ...options, ...common, ...way }),
+      await client.call({ timeout: STREAM_TIMEOUT_MS, ...options, ...common, ...transfer }),
     );
   };
 
@@ -108,15 +108,15 @@ export function createVaultRequestHelpers(
   return {
     request,
     async read(path, options) {
-      const reply = await request('GET', path, undefined, options);
-      if (reply.status === 404) return null;
-      return unwrapResponseData(requireSuccessStatus(name(), 'GET', path, reply).body);
+      const response = await request('GET', path, undefined, options);
+      if (response.status === 404) return null;
+      return unwrapResponseData(requireSuccessStatus(name(), 'GET', path, response).body);
     },
     async list(path, options) {
       // Both servers treat this like the LIST method, which some proxies do not support.
-      const reply = await request('GET', path, undefined, { ...options, query: { list: 'true' } });
-      if (reply.status === 404) return [];
-      return parseListResponse(name(), path, requireSuccessStatus(name(), 'LIST', path, reply).body);
+      const response = await request('GET', path, undefined, { ...options, query: { list: 'true' } });
+      if (response.status === 404) return [];
+      return parseListResponse(name(), path, requireSuccessStatus(name(), 'LIST', path, response).body);
     },
     async write(path, body, options) {
       return unwrapResponseData(
@@ -137,8 +137,8 @@ export function requireSuccessStatus<R extends Pick<VaultResponse, 'status' | 'e
   name: string,
   method: HttpMethod,
   path: string,
-  reply: R,
+  response: R,
 ): R {
-  if (reply.status >= 200 && reply.status < 300) return reply;
-  throw toResponseError(name, `${method} ${encodeApiPath(path)}`, reply);
+  if (response.status >= 200 && response.status < 300) return response;
+  throw toResponseError(name, `${method} ${encodeApiPath(path)}`, response);
 }

@@ -42,10 +42,13 @@ export function scopePeersToNamespace(
   namespace: string,
   { home, logIn }: { readonly home: string; readonly logIn: PeerAuthenticator },
 ): NamespacePeers {
-  const inner = trimSlashes(namespace);
-  const atHome: PeerAuthenticator = (server) => logIn(withHomeNamespace(server, home));
+  const namespacePath = trimSlashes(namespace);
+  const logInAtHome: PeerAuthenticator = (server) => logIn(withHomeNamespace(server, home));
   const entries = servers.map((server) => {
-    const peer = inner === '' ? server : createNamespacePeer(server, inner, async () => (await atHome(server)).session);
+    const peer =
+      namespacePath === ''
+        ? server
+        : createNamespacePeer(server, namespacePath, async () => (await logInAtHome(server)).session);
     return { server, peer };
   });
   return {
@@ -53,12 +56,12 @@ export function scopePeersToNamespace(
     async login(peer) {
       const entry = entries.find((one) => one.peer === peer);
       if (entry === undefined) throw new QuorateError('bug', `${peer.name} is not a peer of this cluster`);
-      const { session } = await atHome(entry.server);
+      const { session } = await logInAtHome(entry.server);
       // The sessions share one token: closing either closes both.
       const close = (): void => {
         session.close();
       };
-      return { ...session.inNamespace(inner), peer, close };
+      return { ...session.inNamespace(namespacePath), peer, close };
     },
   };
 }
@@ -84,19 +87,19 @@ function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promi
   const segments = namespace.split('/');
   const child = segments.pop() ?? '';
   const parent = segments.join('/');
-  const own = endpointPath('readNamespace', { name: child });
-  const fromRoot = parent === '' ? own : `${parent}/${own}`;
+  const namespaceApiPath = endpointPath('readNamespace', { name: child });
+  const fromRoot = parent === '' ? namespaceApiPath : `${parent}/${namespaceApiPath}`;
   let uuid: string | undefined;
-  let known: SealStatus | undefined;
+  let lastStatus: SealStatus | undefined;
 
   /** The session in `home`. Logs in on first use, and again when the server no longer knows the token. */
-  let atHome: Promise<PeerSession> | undefined;
+  let homeSession: Promise<PeerSession> | undefined;
   const open = async (): Promise<PeerSession> => {
-    atHome ??= logIn().then((session) => createReauthenticatingSession(session, logIn));
+    homeSession ??= logIn().then((session) => createReauthenticatingSession(session, logIn));
     try {
-      return await atHome;
+      return await homeSession;
     } catch (error) {
-      atHome = undefined;
+      homeSession = undefined;
       throw error;
     }
   };
@@ -114,31 +117,31 @@ function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promi
   };
 
   /** Returns the namespace's UUID, which is readable while sealed and differs for a new namespace of the same name. */
-  const identity = async (options?: VaultRequestOptions): Promise<string> => {
+  const fetchUuid = async (options?: VaultRequestOptions): Promise<string> => {
     if (uuid !== undefined) return uuid;
-    const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
-    if (reply.status !== 200) throw toNamespaceError(name, 'GET', fromRoot, namespace, reply);
-    const it = new ResponseFieldReader(unwrapResponseData(reply.body));
-    const found = it.text('uuid');
-    it.settle(name, fromRoot);
-    uuid = found;
-    return found;
+    const response = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
+    if (response.status !== 200) throw toNamespaceError(name, 'GET', fromRoot, namespace, response);
+    const reader = new ResponseFieldReader(unwrapResponseData(response.body));
+    const fetchedUuid = reader.text('uuid');
+    reader.settle(name, fromRoot);
+    uuid = fetchedUuid;
+    return fetchedUuid;
   };
 
-  const read = async (status: SealStatus, body: unknown, options?: VaultRequestOptions): Promise<SealStatus> => {
-    const it = new ResponseFieldReader(unwrapResponseData(body));
+  const parseStatus = async (status: SealStatus, body: unknown, options?: VaultRequestOptions): Promise<SealStatus> => {
+    const reader = new ResponseFieldReader(unwrapResponseData(body));
     const seal = {
-      type: it.text('type'),
-      initialised: it.flag('initialized'),
-      sealed: it.flag('sealed'),
-      shares: it.count('n'),
-      threshold: it.count('t'),
-      progress: it.count('progress'),
-      nonce: it.text('nonce'),
+      type: reader.text('type'),
+      initialised: reader.flag('initialized'),
+      sealed: reader.flag('sealed'),
+      shares: reader.count('n'),
+      threshold: reader.count('t'),
+      progress: reader.count('progress'),
+      nonce: reader.text('nonce'),
     };
-    it.settle(name, `${fromRoot}/seal-status`);
-    known = { ...status, ...seal, migration: false, recoverySeal: false, clusterId: await identity(options) };
-    return known;
+    reader.settle(name, `${fromRoot}/seal-status`);
+    lastStatus = { ...status, ...seal, migration: false, recoverySeal: false, clusterId: await fetchUuid(options) };
+    return lastStatus;
   };
 
   const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
@@ -152,22 +155,22 @@ function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promi
         },
       );
     }
-    const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
-    if (isMissing(reply)) return { ...status, ...MISSING_NAMESPACE_STATUS };
-    if (reply.status !== 200) throw toNamespaceError(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
-    return read(status, reply.body, options);
+    const response = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
+    if (isMissing(response)) return { ...status, ...MISSING_NAMESPACE_STATUS };
+    if (response.status !== 200) throw toNamespaceError(name, 'GET', `${fromRoot}/seal-status`, namespace, response);
+    return parseStatus(status, response.body, options);
   };
 
   const unsealCall = async (
     body: Readonly<Record<string, unknown>>,
     options?: VaultRequestOptions,
   ): Promise<SealStatus> => {
-    const status = known ?? (await sealStatus(options));
-    const reply = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
-    if (hasErrorText(reply, 'post-unseal')) throw namespaceLoadError(name, namespace);
-    if (reply.status === 400) throw toUnsealError(name, reply);
-    if (reply.status !== 200) throw toNamespaceError(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
-    return read(status, reply.body, options);
+    const status = lastStatus ?? (await sealStatus(options));
+    const response = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
+    if (hasErrorText(response, 'post-unseal')) throw namespaceLoadError(name, namespace);
+    if (response.status === 400) throw toUnsealError(name, response);
+    if (response.status !== 200) throw toNamespaceError(name, 'PUT', `${fromRoot}/unseal`, namespace, response);
+    return parseStatus(status, response.body, options);
   };
 
   const peer: Peer = {
@@ -184,9 +187,9 @@ function createNamespacePeer(server: Peer, namespace: string, logIn: () => Promi
       createSealableNamespace({ name, namespace, child, fromRoot, ask }, request, options),
     unseal: (share, options = {}) => unsealCall({ key: share }, options),
     resetUnseal: (options) => unsealCall({ reset: true }, options),
-    session: (inside) => ({ ...server.session(inside).inNamespace(namespace), peer }),
+    session: (token) => ({ ...server.session(token).inNamespace(namespace), peer }),
     close: () => {
-      atHome?.then(
+      homeSession?.then(
         (session) => {
           session.close();
         },
@@ -234,17 +237,17 @@ async function createSealableNamespace(
 ): Promise<InitResponse> {
   const seal = `seal "shamir" {\n  shares = ${shares}\n  threshold = ${threshold}\n}`;
   const body = { seal, ...omitUndefined({ pgp_keys: pgpKeys }) };
-  const seen = { sent: false };
-  let reply: VaultResponse;
+  const state = { sent: false };
+  let response: VaultResponse;
   try {
-    reply = await ask(...apiCall('createNamespace', { name: child }), body, {
+    response = await ask(...apiCall('createNamespace', { name: child }), body, {
       ...options,
       onSent: () => {
-        seen.sent = true;
+        state.sent = true;
       },
     });
   } catch (error) {
-    if (!isQuorateError(error) || !seen.sent) throw error;
+    if (!isQuorateError(error) || !state.sent) throw error;
     throw new QuorateError(
       'init-reply-lost',
       `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`,
@@ -253,24 +256,27 @@ async function createSealableNamespace(
       },
     );
   }
-  if (hasErrorText(reply, 'cannot modify existing namespace')) {
+  if (hasErrorText(response, 'cannot modify existing namespace')) {
     throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
       hint: 'If the namespace has its own seal, its key shares were issued when it was created. A seal cannot be added to an existing namespace.',
     });
   }
-  if (reply.status !== 200) throw toNamespaceError(name, 'POST', fromRoot, namespace, reply);
-  const { key_shares: list } = getResponseData(reply);
+  if (response.status !== 200) throw toNamespaceError(name, 'POST', fromRoot, namespace, response);
+  const { key_shares: list } = getResponseData(response);
   const keys = Array.isArray(list) ? list.map(String) : [];
   return {
-    raw: Secret.fromText(JSON.stringify(reply.body)),
+    raw: Secret.fromText(JSON.stringify(response.body)),
     shares: keys.map((hex) => Secret.fromText(Buffer.from(hex, 'hex').toString('base64'))),
     rootToken: Secret.fromText(''),
   };
 }
 
 /** `namespace "x/" doesn't exist` comes with 500, `namespace not found` (its parent) with 404 (OpenBao 2.7.2). */
-function isMissing(reply: VaultResponse): boolean {
-  return reply.status !== 200 && (hasErrorText(reply, "doesn't exist") || hasErrorText(reply, 'namespace not found'));
+function isMissing(response: VaultResponse): boolean {
+  return (
+    response.status !== 200 &&
+    (hasErrorText(response, "doesn't exist") || hasErrorText(response, 'namespace not found'))
+  );
 }
 
 function toNamespaceError(
@@ -278,25 +284,25 @@ function toNamespaceError(
   method: HttpMethod,
   path: string,
   namespace: string,
-  reply: VaultResponse,
+  response: VaultResponse,
 ): QuorateError {
-  if (hasErrorText(reply, 'not sealable')) {
+  if (hasErrorText(response, 'not sealable')) {
     return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
       hint: 'This namespace is sealed and unsealed with the cluster. Only a namespace that was created with its own seal has key shares.',
     });
   }
-  if (isMissing(reply)) {
+  if (isMissing(response)) {
     return new QuorateError('server-error', `the namespace ${namespace} does not exist on ${name}`, {
       hint: 'Check the full path of the namespace. To create a sealable namespace, create its parent, then run quorate init.',
     });
   }
-  if (reply.status === 503) {
+  if (response.status === 503) {
     return new QuorateError('not-ready', `${name}: a parent namespace of ${namespace} is sealed`, {
       hint: 'Unseal the parent first: quorate unseal --namespace PARENT.',
     });
   }
   const hint = `Use a token from the parent namespace whose policy allows this operation on ${path}.`;
-  return toResponseError(name, `${method} ${path}`, reply, reply.status === 403 ? hint : undefined);
+  return toResponseError(name, `${method} ${path}`, response, response.status === 403 ? hint : undefined);
 }
 
 /**
@@ -313,6 +319,6 @@ function namespaceLoadError(name: string, namespace: string): QuorateError {
   );
 }
 
-function hasErrorText(reply: VaultResponse, text: string): boolean {
-  return reply.errors.some((line) => line.includes(text));
+function hasErrorText(response: VaultResponse, text: string): boolean {
+  return response.errors.some((line) => line.includes(text));
 }

@@ -39,13 +39,13 @@ export function parseServerAddress(text: string): ServerAddress {
   const base = url.pathname.replace(API_OR_UI_SUFFIX, '').replace(/\/+$/, '');
   if (!/\/ui(?:\/|$)/.test(url.pathname) && (url.search !== '' || url.hash !== ''))
     throw invalidAddressError('must not contain a query or a fragment');
-  const secure = url.protocol === 'https:';
-  const isCopied = API_OR_UI_SUFFIX.test(url.pathname);
+  const isHttps = url.protocol === 'https:';
+  const hasApiOrUiSuffix = API_OR_UI_SUFFIX.test(url.pathname);
   return {
-    text: isCopied ? `${url.origin}${base}` : text,
-    kind: secure ? 'https' : 'http',
+    text: hasApiOrUiSuffix ? `${url.origin}${base}` : text,
+    kind: isHttps ? 'https' : 'http',
     host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
-    port: url.port === '' ? (secure ? 443 : 80) : Number(url.port),
+    port: url.port === '' ? (isHttps ? 443 : 80) : Number(url.port),
     socket: '',
     authority: url.host,
     origin: url.origin,
@@ -95,8 +95,8 @@ function unixAddress(path: string): ServerAddress {
 }
 
 // Never quote the address: it may contain a password.
-function invalidAddressError(what: string): QuorateError {
-  return new QuorateError('usage', `the server's address ${what}`, {
+function invalidAddressError(problem: string): QuorateError {
+  return new QuorateError('usage', `the server's address ${problem}`, {
     hint: 'Use an address such as https://vault-1.example:8200.',
   });
 }

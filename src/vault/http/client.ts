@@ -57,7 +57,7 @@ const FIRST_RETRY_DELAY_MS = 50;
 export class VaultClient {
   readonly transport: HttpTransport;
   readonly #name: string;
-  readonly #node: nodeVault.client;
+  readonly #nodeVault: nodeVault.client;
 
   /** @throws QuorateError `usage` for a bad address. */
   constructor(settings: PeerSettings) {
@@ -72,11 +72,11 @@ export class VaultClient {
       // node-vault's validator would traverse bodies and retain invalid values. quorate validates responses itself.
       'tv4': { validate: () => true },
       'rpDefaults': { strictSSL: true },
-      'request-promise': { defaults: () => (sent: Options) => this.#send(sent) },
+      'request-promise': { defaults: () => (requestOptions: Options) => this.#send(requestOptions) },
     };
-    this.#node = nodeVault(options as unknown as nodeVault.VaultOptions);
+    this.#nodeVault = nodeVault(options as unknown as nodeVault.VaultOptions);
     // For empty settings, node-vault falls back to VAULT_TOKEN, VAULT_NAMESPACE and VAULT_PREFIX. Undo that.
-    Object.assign(this.#node, { token: undefined, namespace: undefined, pathPrefix: '' });
+    Object.assign(this.#nodeVault, { token: undefined, namespace: undefined, pathPrefix: '' });
   }
 
   /**
@@ -91,24 +91,24 @@ export class VaultClient {
       headers: buildRequestHeaders(call),
       call,
     };
-    let reply: TransportResponse;
+    let response: TransportResponse;
     try {
-      reply = await this.#patiently(options);
+      response = await this.#requestWithRetry(options);
     } catch (error) {
       if (error instanceof QuorateError) throw error;
       throw new QuorateError('bug', 'the node-vault client library failed');
     }
-    const index = reply.headers['x-vault-index'];
+    const index = response.headers['x-vault-index'];
     if (call.progress !== undefined && isWrite(call) && typeof index === 'string') call.progress.index = index;
     try {
-      call.onRaw?.(reply.body);
-      const understood = this.#understand(call, reply);
+      call.onRaw?.(response.body);
+      const parsed = this.#parseResponse(call, response);
       // Callers would read this 403 as the server's verdict on their token or its policies.
-      const refused = findHaproxyRejectionError(call.method, encodeApiPath(call.path), understood);
-      if (refused !== undefined) throw refused;
-      return understood;
+      const rejection = findHaproxyRejectionError(call.method, encodeApiPath(call.path), parsed);
+      if (rejection !== undefined) throw rejection;
+      return parsed;
     } finally {
-      reply.body.fill(0);
+      response.body.fill(0);
     }
   }
 
@@ -116,21 +116,25 @@ export class VaultClient {
    * Retries a request rejected by a rate limit or a lagging standby, which was not executed, until the call's timeout.
    * After a rate limit it waits for Retry-After, or one second without that header (OpenBao 2.7.2 by default).
    */
-  async #patiently(options: Options): Promise<TransportResponse> {
+  async #requestWithRetry(options: Options): Promise<TransportResponse> {
     const { path, source, timeout = RATE_LIMIT_RETRY_TIMEOUT_MS, impatient = false, signal } = options.call;
-    for (let [waited, looks] = [0, 0]; ; looks += 1) {
-      const reply = normaliseLagStatus(options.call, (await this.#node.request({ ...options })) as TransportResponse);
-      const lags = reply.status === 412;
+    for (let [waitedMs, attempt] = [0, 0]; ; attempt += 1) {
+      const response = normaliseLagStatus(
+        options.call,
+        (await this.#nodeVault.request({ ...options })) as TransportResponse,
+      );
+      const isLagging = response.status === 412;
       // `sys/health` on a standby also returns 429.
-      const mayPass = lags || (reply.status === 429 && path !== 'sys/health' && !impatient);
-      const wait =
-        (lags ? Math.min(FIRST_RETRY_DELAY_MS * 2 ** looks, 1000) : retryAfter(reply)) * (1 + Math.random() / 4);
+      const isRetryable = isLagging || (response.status === 429 && path !== 'sys/health' && !impatient);
+      const delayMs =
+        (isLagging ? Math.min(FIRST_RETRY_DELAY_MS * 2 ** attempt, 1000) : retryAfter(response)) *
+        (1 + Math.random() / 4);
       // A streamed body cannot be resent.
-      const isOver = waited + wait > (lags ? Math.min(timeout, STANDBY_LAG_TIMEOUT_MS) : timeout);
-      if (!mayPass || source !== undefined || isOver) return reply;
-      reply.body.fill(0);
-      await pause(wait, undefined, { signal }).catch(() => undefined);
-      waited += wait;
+      const isTimedOut = waitedMs + delayMs > (isLagging ? Math.min(timeout, STANDBY_LAG_TIMEOUT_MS) : timeout);
+      if (!isRetryable || source !== undefined || isTimedOut) return response;
+      response.body.fill(0);
+      await pause(delayMs, undefined, { signal }).catch(() => undefined);
+      waitedMs += delayMs;
     }
   }
 
@@ -157,15 +161,15 @@ export class VaultClient {
           source: call.source,
         }),
       };
-      const reply = await this.transport.request(request);
-      return { statusCode: 200, body: reply, request: { path: '' } };
+      const response = await this.transport.request(request);
+      return { statusCode: 200, body: response, request: { path: '' } };
     } finally {
       body?.fill(0);
     }
   }
 
-  #understand(call: VaultRequest, reply: TransportResponse): VaultResponseWithTiming {
-    const { status, body: bytes, sentAt, receivedAt } = reply;
+  #parseResponse(call: VaultRequest, response: TransportResponse): VaultResponseWithTiming {
+    const { status, body: bytes, sentAt, receivedAt } = response;
     const failed = status >= 400;
     if (failed) {
       for (const secret of [
@@ -197,10 +201,10 @@ function isWrite({ method, repeatable }: VaultRequest): boolean {
  * Normalises a lagging standby's response to 412. Vault Enterprise returns 412, also for a new token. OpenBao 2.7.2
  * returns 429 without an error text, whereas a rate limit has one.
  */
-function normaliseLagStatus({ progress }: VaultRequest, reply: TransportResponse): TransportResponse {
-  const isWordless =
-    reply.status === 429 && progress?.index !== undefined && reply.body.length <= EMPTY_ERROR_BODY_BYTES;
-  return isWordless ? { ...reply, status: 412 } : reply;
+function normaliseLagStatus({ progress }: VaultRequest, response: TransportResponse): TransportResponse {
+  const hasNoErrorText =
+    response.status === 429 && progress?.index !== undefined && response.body.length <= EMPTY_ERROR_BODY_BYTES;
+  return hasNoErrorText ? { ...response, status: 412 } : response;
 }
 
 /** The length of `{"errors":[]}` and a newline. */

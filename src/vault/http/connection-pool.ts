@@ -60,11 +60,14 @@ export class PeerHttpAgent extends Agent {
     this.#settings = settings;
   }
 
-  override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: ConnectionCallback): undefined {
+  override createConnection(
+    options: ClientRequestArgs & ConnectAbortOptions,
+    callback?: ConnectionCallback,
+  ): undefined {
     this.#open(options.abandon).then(
-      (socket) => created?.(null, socket),
+      (socket) => callback?.(null, socket),
       // Node's types require a socket even with an error, but Node does not use it.
-      (error: unknown) => created?.(error as Error, undefined as unknown as Duplex),
+      (error: unknown) => callback?.(error as Error, undefined as unknown as Duplex),
     );
     return undefined;
   }
@@ -97,7 +100,7 @@ export class PeerHttpAgent extends Agent {
   }
 
   /** Waits until the socket is connected and, for TLS, the peer is verified. */
-  #establish(socket: Socket, signal: AbortSignal | undefined, identity: PeerTlsConfig | undefined): Promise<Socket> {
+  #establish(socket: Socket, signal: AbortSignal | undefined, tlsConfig: PeerTlsConfig | undefined): Promise<Socket> {
     const { name, proxy, timeout, onCertificate, portForwarder } = this.#settings;
     const isPod = portForwarder !== undefined;
     return new Promise((resolve, reject) => {
@@ -133,9 +136,9 @@ export class PeerHttpAgent extends Agent {
       }, timeout);
       signal?.addEventListener('abort', onAbort);
       socket.on('error', onError).on('close', onClose);
-      socket.once(identity === undefined ? 'connect' : 'secureConnect', () => {
+      socket.once(tlsConfig === undefined ? 'connect' : 'secureConnect', () => {
         socket.setNoDelay(true);
-        if (identity === undefined) {
+        if (tlsConfig === undefined) {
           settle();
           return;
         }
@@ -143,13 +146,13 @@ export class PeerHttpAgent extends Agent {
           settle(new QuorateError('bug', 'the connection is not TLS'));
           return;
         }
-        const refused = findTlsVerificationError(name, socket, identity, isPod);
+        const verificationError = findTlsVerificationError(name, socket, tlsConfig, isPod);
         const fingerprint = getLeafFingerprint(socket);
-        if (refused === undefined && fingerprint !== undefined) {
-          const podName = isPod ? findPodNameInCertificate(identity, socket.getPeerCertificate()) : undefined;
-          onCertificate(fingerprint, podName ?? identity.expected);
+        if (verificationError === undefined && fingerprint !== undefined) {
+          const podName = isPod ? findPodNameInCertificate(tlsConfig, socket.getPeerCertificate()) : undefined;
+          onCertificate(fingerprint, podName ?? tlsConfig.expected);
         }
-        settle(refused);
+        settle(verificationError);
       });
       if (signal?.aborted === true) onAbort();
     });
@@ -192,8 +195,9 @@ export function toConnectionError(name: string, error: unknown, proxy?: ForwardP
   if (error instanceof QuorateError) return error;
   if (proxy !== undefined) return mentionProxyInError(toConnectionError(name, error), proxy);
   const code = readSystemErrorCode(error);
-  const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
-  if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
+  const messageAndHint = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
+  if (messageAndHint !== undefined)
+    return new QuorateError('server-unreachable', `${name} ${messageAndHint[0]}`, { hint: messageAndHint[1] });
   if (code === 'ETIMEDOUT')
     return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE_ERROR_OPTIONS);
   if (code.startsWith('HPE_')) {
@@ -212,9 +216,9 @@ function isTlsCode(code: string): boolean {
   return /CERT|^ERR_(TLS|SSL)|^EPROTO$|SIGNATURE|ISSUER|CRL|CHAIN|HOSTNAME_MISMATCH/.test(code);
 }
 
-function openSocket(address: ServerAddress, identity: PeerTlsConfig | undefined): Socket {
+function openSocket(address: ServerAddress, tlsConfig: PeerTlsConfig | undefined): Socket {
   if (address.kind === 'unix') return connectPlain({ path: address.socket });
   if (address.kind === 'http') return connectPlain({ host: address.host, port: address.port });
-  if (identity === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');
-  return openTlsConnection(address, identity);
+  if (tlsConfig === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');
+  return openTlsConnection(address, tlsConfig);
 }

@@ -47,22 +47,27 @@ export async function readAllListPages<R extends VaultResponse>(
   if (hasNoData) return { ...first, status: 404, body: { errors: [] } };
   if (firstKeys.length === 0 || ignoresLimit(first) || isVaultKvVersion1(path, first)) return first;
 
-  const incomplete = (reason: string): string =>
+  const formatIncompleteMessage = (reason: string): string =>
     `the list of ${encodeApiPath(path)} on ${peerName} is incomplete: ${reason}`;
-  const passOnRefusal = (reply: R): R => {
-    if (reply.status === 403 || reply.status === 412 || reply.status === 429 || reply.status >= 500) return reply;
+  const returnRefusalOrThrow = (response: R): R => {
+    if (response.status === 403 || response.status === 412 || response.status === 429 || response.status >= 500)
+      return response;
     // Callers treat some other statuses, such as 404 and 405, as an empty list.
-    throw new QuorateError('server-response', incomplete(`a later request got status ${reply.status} and no keys`), {
-      hint: 'Check that the mount still exists, and that no proxy rejects the query parameters after and limit.',
-    });
+    throw new QuorateError(
+      'server-response',
+      formatIncompleteMessage(`a later request got status ${response.status} and no keys`),
+      {
+        hint: 'Check that the mount still exists, and that no proxy rejects the query parameters after and limit.',
+      },
+    );
   };
   /** For lists that `after` cannot continue: if the policy allows a larger page, it did not cut the first one. */
   const confirmFirstPage = async (): Promise<R> => {
     const larger = await send({ limit: String(firstKeys.length + 1) });
     if (larger.status === 200 || isEmptyPage(larger)) return first;
-    if (larger.status !== 403 || isInvalidTokenResponse(larger)) return passOnRefusal(larger);
+    if (larger.status !== 403 || isInvalidTokenResponse(larger)) return returnRefusalOrThrow(larger);
     const reason = `a policy limits each page to ${firstKeys.length} entries, and the server cannot return the next page`;
-    throw new QuorateError('denied', incomplete(reason), {
+    throw new QuorateError('denied', formatIncompleteMessage(reason), {
       hint: "Raise or remove pagination_limit for this path in the token's policies.",
     });
   };
@@ -75,13 +80,13 @@ export async function readAllListPages<R extends VaultResponse>(
     const page = await send({ ...LARGEST_PAGE, after: CERTIFICATE_LIST.test(path) ? last.replaceAll(':', '-') : last });
     if (isEmptyPage(page)) return mergePages(first, pages);
     keys = getListKeys(page);
-    if (page.status !== 200 || keys.length === 0) return passOnRefusal(page);
+    if (page.status !== 200 || keys.length === 0) return returnRefusalOrThrow(page);
     // The endpoint ignores `after` without a warning, as a plugin may.
     if (keys.some((key) => seen.has(key))) return confirmFirstPage();
     for (const key of keys) seen.add(key);
     pages.push(page);
   }
-  throw new QuorateError('server-response', incomplete(`it has more than ${MAX_LIST_PAGES} pages`), {
+  throw new QuorateError('server-response', formatIncompleteMessage(`it has more than ${MAX_LIST_PAGES} pages`), {
     hint: "Raise pagination_limit for this path in the token's policies.",
   });
 }
@@ -99,10 +104,10 @@ function isVaultKvVersion1(path: string, { body }: VaultResponse): boolean {
 }
 
 /** The 404 of a mount that was removed has an error text, and that of a proxy has neither `errors` nor `warnings`. */
-function isEmptyPage(reply: VaultResponse): boolean {
-  const { status, body, errors } = reply;
+function isEmptyPage(response: VaultResponse): boolean {
+  const { status, body, errors } = response;
   if (status === 404) return isRecord(body) && ('errors' in body || 'warnings' in body) && errors.length === 0;
-  const { keys } = getResponseData(reply);
+  const { keys } = getResponseData(response);
   return status === 200 && Array.isArray(keys) && keys.length === 0;
 }
 

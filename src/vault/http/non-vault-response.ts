@@ -17,8 +17,8 @@ const WEB_PAGE_STATUSES = [200, 401, 403, 404];
  * Rejects a response that cannot come from the API of OpenBao or Vault, and names its likely source.
  * @throws QuorateError `server-response`. The server has not seen the request.
  */
-export function assertVaultResponse(name: string, address: ServerAddress, reply: Reply, isPod = false): void {
-  const { status, headers, body } = reply;
+export function assertVaultResponse(name: string, address: ServerAddress, response: Reply, isPod = false): void {
+  const { status, headers, body } = response;
   if (status === 400 && address.kind === 'http' && TLS_PORT.test(Buffer.from(body).toString('latin1', 0, 1000))) {
     throw new QuorateError('server-response', `${name} expects https, but the request used http`, {
       hint: isPod ? POD_ERROR_HINTS.hasTls : `Use https in the address: https://${address.authority}${address.base}`,

@@ -33,8 +33,8 @@ export function encodeQueryString(query: Readonly<Record<string, string>> = {}):
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
-function invalidPathError(what: string): QuorateError {
-  return new QuorateError('usage', `an API path ${what}`, {
+function invalidPathError(problem: string): QuorateError {
+  return new QuorateError('usage', `an API path ${problem}`, {
     hint: 'Names of mounts, policies and roles must not be . or .., and must not start or end with a slash.',
   });
 }

@@ -22,10 +22,13 @@ export interface ProxyTunnelOptions {
  * @throws QuorateError `server-unreachable`, `server-timeout`, `cancelled`. The libraries' errors contain the proxy's
  * password, and are never passed on.
  */
-export async function openProxyTunnel(options: ProxyTunnelOptions, cancel: AbortSignal | undefined): Promise<Socket> {
+export async function openProxyTunnel(
+  options: ProxyTunnelOptions,
+  cancelSignal: AbortSignal | undefined,
+): Promise<Socket> {
   const { peerName, proxy, timeoutMs } = options;
   const timeout = AbortSignal.timeout(timeoutMs);
-  const signal = cancel === undefined ? timeout : AbortSignal.any([timeout, cancel]);
+  const signal = cancelSignal === undefined ? timeout : AbortSignal.any([timeout, cancelSignal]);
   const socket = connectToProxy(options);
   // Without a listener between the stages, an error would terminate the process.
   socket.on('error', () => undefined);
@@ -41,7 +44,7 @@ export async function openProxyTunnel(options: ProxyTunnelOptions, cancel: Abort
     return socket.setNoDelay(true);
   } catch (error) {
     destroy();
-    if (cancel?.aborted === true) throw new QuorateError('cancelled', `connecting to ${peerName} was cancelled`);
+    if (cancelSignal?.aborted === true) throw new QuorateError('cancelled', `connecting to ${peerName} was cancelled`);
     if (!timeout.aborted) throw error;
     throw new QuorateError('server-timeout', `the proxy ${proxy.url} did not connect to ${peerName} in time`, {
       hint: `Check the scheme and port in ${proxy.source}, and that the proxy can reach the server.`,
@@ -80,12 +83,12 @@ async function requestHttpTunnel(socket: Socket, options: ProxyTunnelOptions): P
 
 async function requestSocksTunnel(socket: Socket, options: ProxyTunnelOptions): Promise<void> {
   const { host, port, credentials } = options.proxy;
-  const login = credentials && { userId: credentials.user, password: credentials.password.exposeText() };
+  const socksCredentials = credentials && { userId: credentials.user, password: credentials.password.exposeText() };
   try {
     await SocksClient.createConnection({
       command: 'connect',
       existing_socket: socket,
-      proxy: { type: 5, host, port, ...login },
+      proxy: { type: 5, host, port, ...socksCredentials },
       destination: { host: options.address.host, port: options.address.port },
     });
   } catch (error) {

@@ -35,7 +35,7 @@ export function retryTransientErrors(
     timeoutMs: Math.min(GATEWAY_TIMEOUT_MS, timeout ?? Infinity),
     firstDelayMs: 200,
     maxDelayMs: 2_000,
-    retryResult: (reply) => isGatewayError(reply) || isInterrupted(reply),
+    retryResult: (response) => isGatewayError(response) || isInterrupted(response),
     retryError: ({ code }, elapsedMs) => code === 'server-unreachable' && elapsedMs < connectTimeoutMs,
     signal,
   });

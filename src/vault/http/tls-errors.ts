@@ -13,23 +13,23 @@ const formatCaHint = (): string =>
 /** Messages by Node or OpenSSL error code; the first matching pattern applies. The reason follows the server's name. */
 const TLS_ERROR_MESSAGES: readonly (readonly [
   code: RegExp,
-  fault: (shown: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
+  fault: (certificate: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
   podHint?: string,
 ])[] = [
   [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
-    (shown) => ({
-      reason: `has a certificate that is valid only for other names${formatCertificateNames(shown)}`,
+    (certificate) => ({
+      reason: `has a certificate that is valid only for other names${formatCertificateNames(certificate)}`,
       hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${getVaultEnvVariableName('TLS_SERVER_NAME')}.`,
     }),
     POD_ERROR_HINTS.wrongName,
   ],
   [
     /^CERT_HAS_EXPIRED$/,
-    (shown) =>
-      shown !== undefined && Date.parse(shown.validTo) < Date.now()
+    (certificate) =>
+      certificate !== undefined && Date.parse(certificate.validTo) < Date.now()
         ? {
-            reason: `has a certificate that expired on ${formatDate(shown.validTo)}`,
+            reason: `has a certificate that expired on ${formatDate(certificate.validTo)}`,
             hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultEnvVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
@@ -39,8 +39,8 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
   ],
   [
     /^CERT_NOT_YET_VALID$/,
-    (shown) => ({
-      reason: `has a certificate that is not valid yet${shown === undefined ? '' : ` (valid from ${formatDate(shown.validFrom)})`}`,
+    (certificate) => ({
+      reason: `has a certificate that is not valid yet${certificate === undefined ? '' : ` (valid from ${formatDate(certificate.validFrom)})`}`,
       hint: "Check this machine's clock. If it is correct, wait until the certificate is valid, or issue a new one.",
     }),
   ],
@@ -74,18 +74,18 @@ const TLS_ERROR_MESSAGES: readonly (readonly [
 
 /**
  * Builds the error for a failed TLS connection.
- * @param shown the server's certificate, if one was received.
+ * @param certificate the server's certificate, if one was received.
  */
-export function createTlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
+export function createTlsError(name: string, code: string, certificate?: X509Certificate, isPod = false): QuorateError {
   const [, describe, podHint] = TLS_ERROR_MESSAGES.find(([pattern]) => pattern.test(code)) ?? [];
-  const known = describe?.(shown);
-  const { reason, hint } = known ?? { reason: `failed TLS verification (${code})`, hint: formatCaHint() };
+  const description = describe?.(certificate);
+  const { reason, hint } = description ?? { reason: `failed TLS verification (${code})`, hint: formatCaHint() };
   return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
 }
 
 /** Formats a certificate's names as `: a.example, 10.0.0.1`, or as an empty string if it has none. */
-function formatCertificateNames(shown: X509Certificate | undefined): string {
-  const names = [...(shown?.subjectAltName ?? '').matchAll(NAME)].map(([, name]) => name ?? '');
+function formatCertificateNames(certificate: X509Certificate | undefined): string {
+  const names = [...(certificate?.subjectAltName ?? '').matchAll(NAME)].map(([, name]) => name ?? '');
   if (names.length === 0) return '';
   return `: ${names.slice(0, MAX_SHOWN_NAMES).join(', ')}${names.length > MAX_SHOWN_NAMES ? ' and more' : ''}`;
 }

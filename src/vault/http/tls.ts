@@ -82,16 +82,16 @@ async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<rea
  * inspected. NODE_TLS_REJECT_UNAUTHORIZED has no effect.
  * @param tunnel a connection to the peer through a proxy or kubectl.
  */
-export function openTlsConnection(address: ServerAddress, identity: PeerTlsConfig, tunnel?: Socket): TLSSocket {
-  const { expected } = identity;
+export function openTlsConnection(address: ServerAddress, tlsConfig: PeerTlsConfig, tunnel?: Socket): TLSSocket {
+  const { expected } = tlsConfig;
   return connect({
     host: address.host,
     port: address.port,
     socket: tunnel,
-    secureContext: identity.context,
+    secureContext: tlsConfig.context,
     rejectUnauthorized: false,
     checkServerIdentity: (_host: string, certificate: PeerCertificate) =>
-      findPodNameInCertificate(identity, certificate) === undefined
+      findPodNameInCertificate(tlsConfig, certificate) === undefined
         ? checkServerIdentity(expected, certificate)
         : undefined,
     ALPNProtocols: ['http/1.1'],
@@ -105,10 +105,11 @@ export function findPodNameInCertificate(
   certificate: PeerCertificate,
 ): string | undefined {
   // Node rejects a wildcard before a single label. Go accepts it, and the charts' guides use *.vault-internal.
-  const listed = (certificate.subjectaltname ?? '').split(', ');
+  const altNames = (certificate.subjectaltname ?? '').split(', ');
   return podNames.find(
     (name) =>
-      checkServerIdentity(name, certificate) === undefined || listed.includes(`DNS:${name.replace(/^[^.]+\./, '*.')}`),
+      checkServerIdentity(name, certificate) === undefined ||
+      altNames.includes(`DNS:${name.replace(/^[^.]+\./, '*.')}`),
   );
 }
 
@@ -122,13 +123,13 @@ export function getLeafFingerprint(socket: TLSSocket): string | undefined {
 export function findTlsVerificationError(
   name: string,
   socket: TLSSocket,
-  identity: PeerTlsConfig,
+  tlsConfig: PeerTlsConfig,
   isPod = false,
 ): QuorateError | undefined {
   // `authorizationError` is a code string, although Node's types declare an Error.
-  if (identity.checkAuthority && !socket.authorized)
+  if (tlsConfig.checkAuthority && !socket.authorized)
     return createTlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
-  if (identity.pin === undefined || getLeafFingerprint(socket) === identity.pin) return undefined;
+  if (tlsConfig.pin === undefined || getLeafFingerprint(socket) === tlsConfig.pin) return undefined;
   return new QuorateError('server-identity', `${name} has a certificate that does not match the pin`, {
     hint: "If the certificate was renewed, confirm the new fingerprint with the server's operator, and pin it. Otherwise suspect a man-in-the-middle.",
   });
@@ -163,10 +164,10 @@ async function readCaCertificates(path: string): Promise<readonly string[]> {
   return certificates;
 }
 
-function parseValidCertificates(bytes: Uint8Array, place: string): readonly string[] {
-  const found = extractCertificates(bytes);
-  if (found.every(isCertificate)) return found;
-  throw new QuorateError('file-invalid', `${place} contains an invalid certificate`);
+function parseValidCertificates(bytes: Uint8Array, source: string): readonly string[] {
+  const certificates = extractCertificates(bytes);
+  if (certificates.every(isCertificate)) return certificates;
+  throw new QuorateError('file-invalid', `${source} contains an invalid certificate`);
 }
 
 /** Returns `path` itself, or its files if it is a folder. */
@@ -210,22 +211,22 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
     });
   }
   clearDefaultCaCertificates();
-  const make = (own: SecureContextOptions = {}): SecureContext =>
+  const createContext = (overrides: SecureContextOptions = {}): SecureContext =>
     createSecureContext({
       minVersion: 'TLSv1.2',
       ca: [...(ca ?? loadDefaultCaCertificates())],
       // Trust a configured CA even if it is an intermediate and not the root.
       allowPartialTrustChain: true,
-      ...own,
+      ...overrides,
     });
   if (clientIdentity !== undefined) {
     return clientIdentity.expose((bytes) => {
       const pem = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-      return make({ cert: pem, key: pem });
+      return createContext({ cert: pem, key: pem });
     });
   }
   if (clientCertificate === undefined || clientKey === undefined) {
-    return ca === undefined ? (defaultSecureContext ??= make()) : make();
+    return ca === undefined ? (defaultSecureContext ??= createContext()) : createContext();
   }
   const certificate = await readCertificates(clientCertificate);
   const key = await readSecretFile(clientKey, { form: 'bytes' });
@@ -233,7 +234,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
     return key.expose((bytes) => {
       const pem = tryConvertToUtf8(bytes);
       try {
-        return make({ cert: certificate, key: Buffer.from(pem.buffer) });
+        return createContext({ cert: certificate, key: Buffer.from(pem.buffer) });
       } finally {
         pem.fill(0);
       }

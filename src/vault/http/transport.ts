@@ -108,7 +108,7 @@ export class HttpTransport {
     request.signal?.addEventListener('abort', onAbort);
     try {
       if (request.signal?.aborted === true) onAbort();
-      return await this.#tries(request, controller.signal);
+      return await this.#requestWithRetry(request, controller.signal);
     } finally {
       clearTimeout(timer);
       request.signal?.removeEventListener('abort', onAbort);
@@ -126,35 +126,35 @@ export class HttpTransport {
     const agent = this.#agent;
     this.#agent = undefined;
     agent?.then(
-      (it) => {
-        it.destroy();
+      (openAgent) => {
+        openAgent.destroy();
       },
       () => undefined,
     );
   }
 
-  async #tries(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
+  async #requestWithRetry(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return await this.#following(request, signal);
+        return await this.#requestFollowingRedirect(request, signal);
       } catch (cause) {
         const error = this.#portForwarder === undefined ? cause : await this.#portForwarder.diagnose(cause);
         throwIfStopped(signal);
-        const again = request.repeatable && attempt < MAX_ATTEMPTS && isQuorateError(error, 'server-unreachable');
-        if (!again) throw error;
+        const shouldRetry = request.repeatable && attempt < MAX_ATTEMPTS && isQuorateError(error, 'server-unreachable');
+        if (!shouldRetry) throw error;
         await pause(100 + Math.random() * 200, undefined, { signal }).catch(() => undefined);
         throwIfStopped(signal);
       }
     }
   }
 
-  async #following(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
-    const reply = await this.#exchange(request, request.target, signal);
+  async #requestFollowingRedirect(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
+    const response = await this.#exchange(request, request.target, signal);
     const isPod = this.#settings.pod !== undefined;
-    assertVaultResponse(this.#settings.name, this.address, reply, isPod);
-    if (!REDIRECTS.has(reply.status)) return reply;
-    const target = request.repeatable ? this.#redirectTarget(reply) : undefined;
-    reply.body.fill(0);
+    assertVaultResponse(this.#settings.name, this.address, response, isPod);
+    if (!REDIRECTS.has(response.status)) return response;
+    const target = request.repeatable ? this.#redirectTarget(response) : undefined;
+    response.body.fill(0);
     const second = target === undefined ? undefined : await this.#exchange(request, target, signal);
     if (second !== undefined && !REDIRECTS.has(second.status)) return second;
     throw new QuorateError(
@@ -169,8 +169,8 @@ export class HttpTransport {
   }
 
   /** Returns the redirect's target if it is within the same origin and API, otherwise undefined. */
-  #redirectTarget(reply: TransportResponse): string | undefined {
-    const location = reply.headers['location'];
+  #redirectTarget(response: TransportResponse): string | undefined {
+    const location = response.headers['location'];
     if (typeof location !== 'string') return undefined;
     const { origin, base } = this.address;
     const url = URL.parse(location, `${origin}${base}/v1/`);
@@ -181,11 +181,11 @@ export class HttpTransport {
   async #exchange(request: TransportRequest, target: string, signal: AbortSignal): Promise<TransportResponse> {
     throwIfStopped(signal);
     const { name, proxy } = this.#settings;
-    const agent = await this.#connections();
+    const agent = await this.#getAgent();
     throwIfStopped(signal);
     return new Promise<TransportResponse>((resolve, reject) => {
       let sentAt = 0;
-      const outgoing = this.#start(agent, request, target, signal);
+      const outgoing = this.#startRequest(agent, request, target, signal);
       const fail = (error: unknown): void => {
         reject(signal.aborted ? (signal.reason as QuorateError) : toConnectionError(name, error, proxy));
         outgoing.destroy();
@@ -199,11 +199,11 @@ export class HttpTransport {
       outgoing.once('response', (incoming) => {
         const receivedAt = Date.now();
         const { sink } = request;
-        const taken =
+        const bodyPromise =
           sink === undefined || incoming.statusCode !== 200
             ? readResponseBody(incoming, name)
             : streamResponseBody(incoming, name, sink);
-        taken.then((body) => {
+        bodyPromise.then((body) => {
           // The server responded before reading the whole body, so stop sending.
           if (!outgoing.writableEnded) outgoing.destroy();
           resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body, sentAt, receivedAt });
@@ -214,7 +214,7 @@ export class HttpTransport {
     });
   }
 
-  #start(agent: PeerHttpAgent, request: TransportRequest, target: string, signal: AbortSignal): ClientRequest {
+  #startRequest(agent: PeerHttpAgent, request: TransportRequest, target: string, signal: AbortSignal): ClientRequest {
     const { authority } = this.address;
     const headers: Record<string, string> = { Host: authority, Accept: 'application/json', ...request.headers };
     const length = request.source?.size ?? request.body?.length;
@@ -235,15 +235,15 @@ export class HttpTransport {
     }
   }
 
-  #connections(): Promise<PeerHttpAgent> {
-    const started = (this.#agent ??= this.#makeAgent());
-    started.catch(() => {
-      if (this.#agent === started) this.#agent = undefined;
+  #getAgent(): Promise<PeerHttpAgent> {
+    const agentPromise = (this.#agent ??= this.#createAgent());
+    agentPromise.catch(() => {
+      if (this.#agent === agentPromise) this.#agent = undefined;
     });
-    return started;
+    return agentPromise;
   }
 
-  async #makeAgent(): Promise<PeerHttpAgent> {
+  async #createAgent(): Promise<PeerHttpAgent> {
     const { address } = this;
     const settings = this.#settings;
     if (address.kind !== 'https' && settings.pin !== undefined) {

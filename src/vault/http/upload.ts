@@ -8,14 +8,14 @@ import type { UploadSource } from '../cluster/peer.ts';
  * @throws QuorateError `file-invalid` if the source does not yield exactly `size` bytes; any error from the source.
  */
 export async function streamUploadBody(outgoing: ClientRequest, source: UploadSource, name: string): Promise<void> {
-  let sent = 0;
+  let sentBytes = 0;
   for await (const chunk of source.chunks()) {
-    sent += chunk.length;
-    if (sent > source.size) throw fileChangedError(name);
+    sentBytes += chunk.length;
+    if (sentBytes > source.size) throw fileChangedError(name);
     if (outgoing.destroyed || outgoing.writableEnded) return;
     if (!outgoing.write(chunk)) await waitForDrain(outgoing);
   }
-  if (sent !== source.size) throw fileChangedError(name);
+  if (sentBytes !== source.size) throw fileChangedError(name);
   outgoing.end();
 }
 

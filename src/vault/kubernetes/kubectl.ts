@@ -46,8 +46,8 @@ export class Kubectl {
   }
 
   start(args: readonly string[], onOutput: (text: string) => void): KubectlProcess {
-    const all = [`--context=${this.context}`, `--namespace=${this.namespace}`, ...args];
-    return startKubectl(all, this.#env, onOutput);
+    const allArgs = [`--context=${this.context}`, `--namespace=${this.namespace}`, ...args];
+    return startKubectl(allArgs, this.#env, onOutput);
   }
 
   /**
@@ -161,9 +161,12 @@ function startKubectl(args: readonly string[], env: Variables, onOutput: (text: 
 }
 
 /** @returns undefined if kubectl was stopped for taking too long. @throws QuorateError `cancelled`. */
-async function waitForExit(child: KubectlProcess, cancel: AbortSignal | undefined): Promise<KubectlExit | undefined> {
+async function waitForExit(
+  child: KubectlProcess,
+  cancelSignal: AbortSignal | undefined,
+): Promise<KubectlExit | undefined> {
   const timeout = AbortSignal.timeout(KUBECTL_TIMEOUT_MS);
-  const signal = cancel === undefined ? timeout : AbortSignal.any([timeout, cancel]);
+  const signal = cancelSignal === undefined ? timeout : AbortSignal.any([timeout, cancelSignal]);
   const stop = (): void => {
     child.stop();
   };
@@ -171,6 +174,6 @@ async function waitForExit(child: KubectlProcess, cancel: AbortSignal | undefine
   if (signal.aborted) stop();
   const exit = await child.exited;
   signal.removeEventListener('abort', stop);
-  if (cancel?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for kubectl');
+  if (cancelSignal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for kubectl');
   return timeout.aborted ? undefined : exit;
 }

@@ -93,14 +93,16 @@ function chooseStatefulSet(
   pods: readonly Pod[],
   matched: readonly StatefulSet[],
 ): string {
-  const refuse = (problem: string, fix: string): QuorateError =>
+  const createSelectorError = (problem: string, fix: string): QuorateError =>
     new QuorateError('cluster-unknown', `the selector ${selector} ${problem}`, {
       hint: `${fix} To see the labels: ${kubectl.formatCommand('get pods --show-labels')}`,
     });
-  const others = pods.filter((pod) => findOwner(pod, 'StatefulSet') === undefined).map(({ metadata }) => metadata.name);
-  if (others.length > 0) {
-    throw refuse(
-      `matches pods that are not servers of a StatefulSet: ${others.join(', ')}`,
+  const foreignPods = pods
+    .filter((pod) => findOwner(pod, 'StatefulSet') === undefined)
+    .map(({ metadata }) => metadata.name);
+  if (foreignPods.length > 0) {
+    throw createSelectorError(
+      `matches pods that are not servers of a StatefulSet: ${foreignPods.join(', ')}`,
       "Exclude the agent injector and the CSI provider from the selector: the Helm charts' servers have app.kubernetes.io/name=vault or app.kubernetes.io/name=openbao.",
     );
   }
@@ -108,13 +110,13 @@ function chooseStatefulSet(
   const names = [...new Set([...owners, ...matched.map(({ metadata }) => metadata.name)])];
   const [name] = names;
   if (name === undefined) {
-    throw refuse(
+    throw createSelectorError(
       `matches no pod in the namespace ${kubectl.namespace} of the context ${kubectl.context}`,
       'Correct the context, the namespace or the selector.',
     );
   }
   if (names.length === 1) return name;
-  throw refuse(
+  throw createSelectorError(
     `matches several StatefulSets: ${names.join(', ')}`,
     'Select one Helm release: add app.kubernetes.io/instance=RELEASE to the selector.',
   );

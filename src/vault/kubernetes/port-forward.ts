@@ -50,9 +50,9 @@ export class PortForwarder {
       if (Date.now() - forward.listeningSince > MIN_FORWARD_AGE_MS) forward.retire();
       return error;
     }
-    const wait = new AbortController();
-    const failure = await Promise.race([forward.failure, systemClock.sleep(EXIT_TIMEOUT_MS, wait.signal)]);
-    wait.abort();
+    const sleepController = new AbortController();
+    const failure = await Promise.race([forward.failure, systemClock.sleep(EXIT_TIMEOUT_MS, sleepController.signal)]);
+    sleepController.abort();
     forward.retire();
     // Callers retry only unanswered requests, and a new kubectl reports any other problem again.
     return isNoResponseError(failure) ? failure : error;
@@ -91,16 +91,16 @@ class Forward {
       resolvePort(Number(localPort));
     });
     this.#child.unref();
-    let timeout: QuorateError | undefined;
+    let timeoutError: QuorateError | undefined;
     const timer = setTimeout(() => {
-      timeout = kubectl.describeTimeout(`reach ${pod}`);
+      timeoutError = kubectl.describeTimeout(`reach ${pod}`);
       this.stop();
     }, KUBECTL_TIMEOUT_MS).unref();
     this.failure = this.#child.exited.then((exit) => {
       clearTimeout(timer);
       this.isUsable = false;
       resolvePort();
-      return timeout ?? describeExit(target, exit);
+      return timeoutError ?? describeExit(target, exit);
     });
   }
 

@@ -33,23 +33,23 @@ const MAX_CAS_ATTEMPTS = 24;
  */
 export async function readKvV2Entry(
   session: VaultRequester,
-  place: KvV2Location,
+  location: KvV2Location,
   signal?: AbortSignal,
 ): Promise<KvV2Entry> {
-  const path = dataPath(place);
-  const reply = await session.request('GET', path, undefined, { signal });
-  const data = field(reply.body, 'data');
+  const path = dataPath(location);
+  const response = await session.request('GET', path, undefined, { signal });
+  const data = field(response.body, 'data');
   const version = field(field(data, 'metadata'), 'version');
-  if (reply.status === 404) {
+  if (response.status === 404) {
     // A 404 has the version for a deleted entry, no error text for a missing entry, and `no handler for route` for a
     // missing mount (both servers).
     if (typeof version === 'number') return { version, data: undefined };
-    if (reply.errors.length === 0) return { version: 0, data: undefined };
-    throw missingKvMountError(place);
+    if (response.errors.length === 0) return { version: 0, data: undefined };
+    throw missingKvMountError(location);
   }
-  if (reply.status !== 200) throw toKvResponseError('GET', place, reply);
+  if (response.status !== 200) throw toKvResponseError('GET', location, response);
   // A KV version 1 store has no versions and no check-and-set.
-  if (typeof version !== 'number') throw missingKvMountError(place);
+  if (typeof version !== 'number') throw missingKvMountError(location);
   return { version, data: field(data, 'data') ?? undefined };
 }
 
@@ -60,19 +60,19 @@ export async function readKvV2Entry(
  */
 export async function updateKvV2Entry(
   session: VaultRequester,
-  place: KvV2Location,
+  location: KvV2Location,
   change: (data: unknown, version: number) => object | undefined | Promise<object | undefined>,
   signal?: AbortSignal,
 ): Promise<void> {
-  for (let tries = 0; tries < MAX_CAS_ATTEMPTS; tries += 1) {
-    const { version, data } = await readKvV2Entry(session, place, signal);
+  for (let attempt = 0; attempt < MAX_CAS_ATTEMPTS; attempt += 1) {
+    const { version, data } = await readKvV2Entry(session, location, signal);
     const changed = await change(data, version);
     if (changed === undefined) return;
-    await writeOnce(session, place, version, changed, signal);
+    await writeOnce(session, location, version, changed, signal);
     // Whatever its response, a write counts only once it has been read back.
-    if (tries > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * 20 * tries));
+    if (attempt > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * 20 * attempt));
   }
-  throw new QuorateError('outcome-unknown', `could not confirm the write to ${dataPath(place)} by reading it back`, {
+  throw new QuorateError('outcome-unknown', `could not confirm the write to ${dataPath(location)} by reading it back`, {
     hint: 'Repeated check-and-set conflicts, or the server is not responding. Try again: a completed write is not repeated.',
   });
 }
@@ -85,36 +85,36 @@ export async function updateKvV2Entry(
  */
 export async function checkAndSetKvV2Entry(
   session: VaultRequester,
-  place: KvV2Location,
+  location: KvV2Location,
   version: number,
   data: object,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  if (await writeOnce(session, place, version, data, signal)) return true;
-  return isDeepStrictEqual((await readKvV2Entry(session, place, signal)).data, data);
+  if (await writeOnce(session, location, version, data, signal)) return true;
+  return isDeepStrictEqual((await readKvV2Entry(session, location, signal)).data, data);
 }
 
 /** Writes once and returns whether the server confirmed it. If not, only reading back shows the outcome. */
 async function writeOnce(
   session: VaultRequester,
-  place: KvV2Location,
+  location: KvV2Location,
   version: number,
   data: object,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  const path = dataPath(place);
-  let reply: VaultResponse;
+  const path = dataPath(location);
+  let response: VaultResponse;
   try {
     const body = { data, options: { cas: version } };
-    reply = await session.request('POST', path, body, { signal });
+    response = await session.request('POST', path, body, { signal });
   } catch (error) {
     if (isNoResponseError(error)) return false;
     throw error;
   }
-  if (reply.status === 200) return true;
+  if (response.status === 200) return true;
   // A 500 can mean that the audit device failed after the write (OpenBao 2.7.2): read back as well.
-  const raced = reply.errors.some((line) => line.includes('check-and-set'));
-  if (!raced && reply.status !== 500) throw toKvResponseError('POST', place, reply);
+  const isConflict = response.errors.some((line) => line.includes('check-and-set'));
+  if (!isConflict && response.status !== 500) throw toKvResponseError('POST', location, response);
   return false;
 }
 
@@ -128,10 +128,10 @@ function missingKvMountError({ mount, hint }: KvV2Location): QuorateError {
   });
 }
 
-function toKvResponseError(asked: 'GET' | 'POST', place: KvV2Location, reply: VaultResponse): QuorateError {
-  const path = dataPath(place);
-  const hint = place.hint ?? `The token's policy needs create, read and update on ${path}.`;
-  return toResponseError('the server', `${asked} ${path}`, reply, reply.status === 403 ? hint : undefined);
+function toKvResponseError(method: 'GET' | 'POST', location: KvV2Location, response: VaultResponse): QuorateError {
+  const path = dataPath(location);
+  const hint = location.hint ?? `The token's policy needs create, read and update on ${path}.`;
+  return toResponseError('the server', `${method} ${path}`, response, response.status === 403 ? hint : undefined);
 }
 
 function field(body: unknown, name: string): unknown {

@@ -25,11 +25,15 @@ const PREFLIGHT = /preflight capability check/;
  * Finds the KV store that contains `path`, given as for `bao kv get`. A trailing slash is ignored.
  * @throws QuorateError `denied` (also if nothing is mounted there), `server-error`, `sealed`.
  */
-export async function findKvMount(asker: VaultRequester, path: string, options: VaultRequestOptions): Promise<KvMount> {
-  const [method, asked] = apiCall('readMountOfPath', { path });
-  const reply = await asker.request(method, asked, undefined, options);
-  const data = unwrapResponseData(reply.body);
-  if (reply.errors.some((line) => PREFLIGHT.test(line))) {
+export async function findKvMount(
+  session: VaultRequester,
+  path: string,
+  options: VaultRequestOptions,
+): Promise<KvMount> {
+  const [method, apiPath] = apiCall('readMountOfPath', { path });
+  const response = await session.request(method, apiPath, undefined, options);
+  const data = unwrapResponseData(response.body);
+  if (response.errors.some((line) => PREFLIGHT.test(line))) {
     throw new QuorateError(
       'denied',
       `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`,
@@ -38,8 +42,8 @@ export async function findKvMount(asker: VaultRequester, path: string, options: 
       },
     );
   }
-  if (reply.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {
-    throw toResponseError('the server', `GET ${asked}`, reply);
+  if (response.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {
+    throw toResponseError('the server', `GET ${apiPath}`, response);
   }
   const store = parseKvMount(data['path'], data);
   if (store !== undefined) return store;
@@ -56,12 +60,12 @@ export async function findKvMount(asker: VaultRequester, path: string, options: 
  * Lists the KV stores that are visible to the token.
  * @throws QuorateError `denied`, `server-error`, `sealed`.
  */
-export async function listKvMounts(asker: VaultRequester, options: VaultRequestOptions): Promise<readonly KvMount[]> {
-  const [method, asked] = apiCall('readVisibleMounts');
-  const reply = await asker.request(method, asked, undefined, options);
-  const data = unwrapResponseData(reply.body);
+export async function listKvMounts(session: VaultRequester, options: VaultRequestOptions): Promise<readonly KvMount[]> {
+  const [method, apiPath] = apiCall('readVisibleMounts');
+  const response = await session.request(method, apiPath, undefined, options);
+  const data = unwrapResponseData(response.body);
   const mounts = isRecord(data) ? data['secret'] : undefined;
-  if (reply.status !== 200 || !isRecord(mounts)) throw toResponseError('the server', `GET ${asked}`, reply);
+  if (response.status !== 200 || !isRecord(mounts)) throw toResponseError('the server', `GET ${apiPath}`, response);
   return Object.entries(mounts).flatMap(([path, mount]) => parseKvMount(path, mount) ?? []);
 }
 

@@ -38,7 +38,7 @@ export async function readRaftStorage(
   });
   if (file === undefined) return new Map();
   try {
-    for (let left = MAX_READ_ATTEMPTS; left > 0; left -= 1) {
+    for (let attemptsLeft = MAX_READ_ATTEMPTS; attemptsLeft > 0; attemptsLeft -= 1) {
       const before = await readNewestMeta(file);
       const values = await readValues(file, before, keys).catch((error: unknown) => {
         if (error instanceof RangeError) return undefined;
@@ -81,27 +81,32 @@ async function readValues(
 ): Promise<ReadonlyMap<string, Uint8Array>> {
   const values = new Map<string, Uint8Array>();
   const bucket = await findValue(file, pageSize, root, 'data');
-  const top = bucket === undefined ? 0 : Number(bucket.readBigUInt64LE(0));
+  const rootPageId = bucket === undefined ? 0 : Number(bucket.readBigUInt64LE(0));
   // An inline bucket, which has no page of its own, is too small to hold a server's data.
-  if (top === 0) return values;
+  if (rootPageId === 0) return values;
   for (const key of keys) {
-    const value = await findValue(file, pageSize, top, key);
+    const value = await findValue(file, pageSize, rootPageId, key);
     if (value !== undefined) values.set(key, Uint8Array.from(value));
   }
   return values;
 }
 
 /**
- * Searches the B+tree from page `top` for a key.
+ * Searches the B+tree from page `rootPageId` for a key.
  * @throws RangeError if the pages do not form a valid tree.
  */
-async function findValue(file: FileHandle, pageSize: number, top: number, key: string): Promise<Buffer | undefined> {
-  const wanted = Buffer.from(key);
-  let id = top;
+async function findValue(
+  file: FileHandle,
+  pageSize: number,
+  rootPageId: number,
+  key: string,
+): Promise<Buffer | undefined> {
+  const searchKey = Buffer.from(key);
+  let id = rootPageId;
   for (let depth = 0; depth < 32; depth += 1) {
     const header = await readBytes(file, id * pageSize, HEADER);
-    const [flags, count, more] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
-    const length = (more + 1) * pageSize;
+    const [flags, count, overflowPages] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
+    const length = (overflowPages + 1) * pageSize;
     if (length > MAX_PAGE_BYTES) throw new RangeError('a bbolt page exceeds the size limit');
     const page = await readBytes(file, id * pageSize, length);
     let next: number | undefined;
@@ -110,7 +115,7 @@ async function findValue(file: FileHandle, pageSize: number, top: number, key: s
       const isLeaf = (flags & LEAF) !== 0;
       const start = element + page.readUInt32LE(element + (isLeaf ? 4 : 0));
       const end = start + page.readUInt32LE(element + (isLeaf ? 8 : 4));
-      const order = Buffer.compare(page.subarray(start, end), wanted);
+      const order = Buffer.compare(page.subarray(start, end), searchKey);
       if (isLeaf && order === 0) return page.subarray(end, end + page.readUInt32LE(element + 12));
       if (isLeaf) continue;
       // Descend into the last child whose first key is not greater than the wanted key.

@@ -34,9 +34,9 @@ export async function joinRaftCluster(
   try {
     for (const address of addresses) {
       const body = { leader_api_addr: address, ...(address.startsWith('https:') ? await describeTrust(active) : {}) };
-      const reply = await session.inNamespace('').request(...apiCall('raftJoin'), body, { signal });
-      if (reply.status === 200 && getResponseData(reply)['joined'] === true) return true;
-      reason = reply.errors.join('; ') || `status ${reply.status}`;
+      const response = await session.inNamespace('').request(...apiCall('raftJoin'), body, { signal });
+      if (response.status === 200 && getResponseData(response)['joined'] === true) return true;
+      reason = response.errors.join('; ') || `status ${response.status}`;
     }
   } finally {
     session.close();

@@ -23,17 +23,17 @@ const TAR_BLOCK_BYTES = 512;
 export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotFileChunk> {
   const archive = pipeline(compressed, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
   let header = Buffer.alloc(0);
-  let [file, left, padding, modified] = ['', 0, 0, 0];
+  let [file, remainingBytes, padding, modified] = ['', 0, 0, 0];
   /** The PAX extended header that precedes a file of 8 GiB or more, whose size does not fit the normal header. */
   let extension = '';
   try {
     for await (let chunk of archive) {
       while (chunk.length > 0) {
-        if (left > 0) {
-          const bytes = chunk.subarray(0, left);
+        if (remainingBytes > 0) {
+          const bytes = chunk.subarray(0, remainingBytes);
           if (isExtension(header)) extension += bytes.toString('latin1');
           else yield { file, bytes, modified };
-          left -= bytes.length;
+          remainingBytes -= bytes.length;
           chunk = chunk.subarray(bytes.length);
         } else if (padding > 0) {
           const skipped = Math.min(padding, chunk.length);
@@ -48,10 +48,12 @@ export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Arra
           if (header.length < TAR_BLOCK_BYTES || header[0] === 0) continue;
           if (header.toString('latin1', 257, 262) !== 'ustar') throw incompleteSnapshotError();
           file = readHeaderField(header, 0, 100);
-          left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(readHeaderField(header, 124, 12), 8));
-          if (Number.isNaN(left) || left < 0) throw incompleteSnapshotError();
+          remainingBytes = Number(
+            / size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(readHeaderField(header, 124, 12), 8),
+          );
+          if (Number.isNaN(remainingBytes) || remainingBytes < 0) throw incompleteSnapshotError();
           modified = (parseInt(readHeaderField(header, 136, 12), 8) || 0) * 1000;
-          padding = (TAR_BLOCK_BYTES - (left % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES;
+          padding = (TAR_BLOCK_BYTES - (remainingBytes % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES;
           extension = '';
         }
       }
@@ -59,7 +61,7 @@ export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Arra
   } catch (error) {
     throw (error as NodeJS.ErrnoException).code?.startsWith('Z_') === true ? incompleteSnapshotError() : error;
   }
-  if (file !== LAST_FILE || left > 0) throw incompleteSnapshotError();
+  if (file !== LAST_FILE || remainingBytes > 0) throw incompleteSnapshotError();
 }
 
 const isExtension = (header: Uint8Array): boolean => header[156] === 0x78;

@@ -24,49 +24,62 @@ export const isNoActiveNodeResponse = ({ status, errors }: ErrorResponse): boole
 /**
  * Converts a failed response that the caller does not handle itself: `denied` (403), `rate-limited` (429), `not-ready`
  * (412, a lagging standby), `sealed` (503 from a sealed server or namespace), otherwise `server-error`.
- * @param who the peer's name, or `the server`.
- * @param asked the request, such as `GET sys/mounts`.
+ * @param serverName the peer's name, or `the server`.
+ * @param request the request, such as `GET sys/mounts`.
  * @param hint replaces the default hint for a `denied` with a valid token, or for a `server-error`.
  */
-export function toResponseError(who: string, asked: string, reply: ErrorResponse, hint?: string): QuorateError {
-  const { status, errors } = reply;
-  const said = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
+export function toResponseError(
+  serverName: string,
+  request: string,
+  response: ErrorResponse,
+  hint?: string,
+): QuorateError {
+  const { status, errors } = response;
+  const errorText = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
   // A proxy's own denial has no error text.
-  if (errors.length > 0 && isInvalidTokenResponse(reply)) {
-    return new QuorateError('denied', `${who} denied ${asked}: the token is not valid${said}`, {
+  if (errors.length > 0 && isInvalidTokenResponse(response)) {
+    return new QuorateError('denied', `${serverName} denied ${request}: the token is not valid${errorText}`, {
       hint: 'The token has expired, was revoked, belongs to another cluster, or is bound to other addresses (token_bound_cidrs). Log in again.',
     });
   }
   if (status === 403) {
-    return new QuorateError('denied', `${who} denied ${asked}${said}`, {
+    return new QuorateError('denied', `${serverName} denied ${request}${errorText}`, {
       hint: hint ?? "Check that the token's policies allow this request.",
     });
   }
   if (status === 429) {
-    const limit = isHaproxyRateLimitResponse(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
-    return new QuorateError('rate-limited', `${who} rate-limited the request ${asked}${said}`, {
+    const limit = isHaproxyRateLimitResponse(response)
+      ? "edge's limits (quorate.yaml)"
+      : 'quota (sys/quotas/rate-limit)';
+    return new QuorateError('rate-limited', `${serverName} rate-limited the request ${request}${errorText}`, {
       hint: `quorate has already retried. Wait, or raise the ${limit}, and run the command again.`,
     });
   }
   if (status === 412) {
-    return new QuorateError('not-ready', `${who} has not caught up with the active node, and cannot serve ${asked}`, {
-      hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
-    });
+    return new QuorateError(
+      'not-ready',
+      `${serverName} has not caught up with the active node, and cannot serve ${request}`,
+      {
+        hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
+      },
+    );
   }
   if (status === 503 && errors.includes(HAPROXY_ERROR_TEXTS.noActiveNode)) {
-    return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
+    return new QuorateError('not-ready', `${serverName} cannot serve ${request}${errorText}`, {
       hint: "The peers are sealed, offline or in an election. Run quorate status against each peer's own HAProxy frontend.",
     });
   }
   if (status === 503 && errors.some((line) => line.includes('sealed'))) {
-    return new QuorateError('sealed', `${who} cannot serve ${asked}${said}`, { hint: 'Unseal it first.' });
+    return new QuorateError('sealed', `${serverName} cannot serve ${request}${errorText}`, {
+      hint: 'Unseal it first.',
+    });
   }
   // Servers always send an error text, except with a 404.
-  const isStranger = errors.length === 0 && status !== 404;
-  const stranger =
+  const isNonVaultResponse = errors.length === 0 && status !== 404;
+  const nonVaultHint =
     'This response is not from OpenBao or Vault. Check for a load balancer or proxy, and connect to each peer directly.';
-  return new QuorateError('server-error', `${who} responded to ${asked} with status ${status}${said}`, {
-    hint: hint ?? (isStranger ? stranger : undefined),
+  return new QuorateError('server-error', `${serverName} responded to ${request} with status ${status}${errorText}`, {
+    hint: hint ?? (isNonVaultResponse ? nonVaultHint : undefined),
   });
 }
 

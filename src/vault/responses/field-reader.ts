@@ -12,16 +12,16 @@ const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
  */
 export class ResponseFieldReader {
   readonly #record: Readonly<Record<string, unknown>>;
-  readonly #wrong: string[] = [];
+  readonly #invalidFields: string[] = [];
 
   constructor(body: unknown) {
     const record = isRecord(body);
     this.#record = record ? body : {};
-    if (!record) this.#wrong.push('response body');
+    if (!record) this.#invalidFields.push('response body');
   }
 
   text(key: string): string {
-    return this.#take(key, isText, '');
+    return this.#readField(key, isText, '');
   }
 
   /** Reads an optional string. Returns undefined if it is missing, null or empty. */
@@ -35,9 +35,9 @@ export class ResponseFieldReader {
    */
 
   /** Reads a short string that is safe to print and record. */
-  label(key: string, shape = LABEL): string | undefined {
+  label(key: string, pattern = LABEL): string | undefined {
     const value = this.#record[key];
-    return isText(value) && shape.test(value) && !mayContainSecret(value) ? value : undefined;
+    return isText(value) && pattern.test(value) && !mayContainSecret(value) ? value : undefined;
   }
 
   /** Reads an RFC 3339 time, as the server wrote it. */
@@ -58,7 +58,7 @@ export class ResponseFieldReader {
   }
 
   flag(key: string): boolean {
-    return this.#take(key, (value) => typeof value === 'boolean', false);
+    return this.#readField(key, (value) => typeof value === 'boolean', false);
   }
 
   flagIfAny(key: string): boolean {
@@ -67,11 +67,11 @@ export class ResponseFieldReader {
 
   /** Reads a non-negative integer. */
   count(key: string): number {
-    return this.#take(key, (value): value is number => Number.isSafeInteger(value) && Number(value) >= 0, 0);
+    return this.#readField(key, (value): value is number => Number.isSafeInteger(value) && Number(value) >= 0, 0);
   }
 
   texts(key: string): readonly string[] {
-    return this.#take(key, (value): value is string[] => Array.isArray(value) && value.every(isText), []);
+    return this.#readField(key, (value): value is string[] => Array.isArray(value) && value.every(isText), []);
   }
 
   /** Reads a list of strings that may be missing or null. */
@@ -81,7 +81,7 @@ export class ResponseFieldReader {
 
   /** Whether all fields read so far were valid. */
   get sound(): boolean {
-    return this.#wrong.length === 0;
+    return this.#invalidFields.length === 0;
   }
 
   /** @throws QuorateError `server-response`, naming the invalid fields. */
@@ -89,7 +89,7 @@ export class ResponseFieldReader {
     if (this.sound) return;
     throw new QuorateError(
       'server-response',
-      `${peer} sent an unexpected response to ${path} (invalid: ${this.#wrong.join(', ')})`,
+      `${peer} sent an unexpected response to ${path} (invalid: ${this.#invalidFields.join(', ')})`,
       {
         hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server.',
       },
@@ -100,11 +100,11 @@ export class ResponseFieldReader {
     return this.#record[key] !== undefined && this.#record[key] !== null;
   }
 
-  #take<T>(key: string, is: (value: unknown) => value is T, instead: T): T {
+  #readField<T>(key: string, isValid: (value: unknown) => value is T, placeholder: T): T {
     const value = Object.hasOwn(this.#record, key) ? this.#record[key] : undefined;
-    if (is(value)) return value;
-    this.#wrong.push(key);
-    return instead;
+    if (isValid(value)) return value;
+    this.#invalidFields.push(key);
+    return placeholder;
   }
 }
 

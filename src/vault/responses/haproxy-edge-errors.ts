@@ -17,14 +17,14 @@ export function findHaproxyRejectionError(
   { status, errors }: VaultResponse,
 ): QuorateError | undefined {
   const [text] = errors;
-  const refused = `the HAProxy frontend "clients" refused ${method} ${path}`;
+  const messagePrefix = `the HAProxy frontend "clients" refused ${method} ${path}`;
   if (status === 403 && text === HAPROXY_ERROR_TEXTS.unlistedPath) {
-    return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
+    return new QuorateError('edge-refused', `${messagePrefix}: the path is not on its allowlist`, {
       hint: 'In quorate.yaml, add the path to clients.paths under edge (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
     });
   }
   if (status === 400 && text === HAPROXY_ERROR_TEXTS.ambiguousPath) {
-    return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
+    return new QuorateError('edge-refused', `${messagePrefix}: the path is ambiguous`, {
       hint: "Use a path without a backslash, or connect to the active node's HAProxy frontend.",
     });
   }

@@ -19,15 +19,15 @@ export function unwrapResponseData(body: unknown): unknown {
 }
 
 /** Returns a response's data, or an empty object if it has none. */
-export function getResponseData(reply: { readonly body: unknown } | undefined): ResponseFields {
-  const found = unwrapResponseData(reply?.body);
-  return isRecord(found) ? found : {};
+export function getResponseData(response: { readonly body: unknown } | undefined): ResponseFields {
+  const data = unwrapResponseData(response?.body);
+  return isRecord(data) ? data : {};
 }
 
 /** Returns a response's `auth` or `wrap_info` section, or an empty object if it has none. */
 export function getResponseSection({ body }: { readonly body: unknown }, part: 'auth' | 'wrap_info'): ResponseFields {
-  const found = isRecord(body) ? body[part] : undefined;
-  return isRecord(found) ? found : {};
+  const section = isRecord(body) ? body[part] : undefined;
+  return isRecord(section) ? section : {};
 }
 
 /** Returns a reply's warnings, cleaned for display. */
@@ -35,73 +35,73 @@ export const getResponseWarnings = ({ body }: { readonly body: unknown }): reado
   sanitiseServerLines(isRecord(body) ? body['warnings'] : undefined);
 
 /** Returns the keys of a LIST response. */
-export function getListKeys(reply: { readonly body: unknown } | undefined): readonly string[] {
-  const { keys } = getResponseData(reply);
+export function getListKeys(response: { readonly body: unknown } | undefined): readonly string[] {
+  const { keys } = getResponseData(response);
   return Array.isArray(keys) ? keys.map(String) : [];
 }
 
 /** @throws QuorateError `server-response`. */
 export function parseSealStatus(name: string, body: unknown, flavour: ServerProduct): SealStatus {
-  const it = new ResponseFieldReader(unwrapResponseData(body));
-  const clusterName = it.label('cluster_name');
-  const clusterId = it.label('cluster_id', UUID);
+  const reader = new ResponseFieldReader(unwrapResponseData(body));
+  const clusterName = reader.label('cluster_name');
+  const clusterId = reader.label('cluster_id', UUID);
   const status = {
-    version: it.label('version') ?? '',
-    type: it.text('type'),
-    initialised: it.flag('initialized'),
-    sealed: it.flag('sealed'),
-    shares: it.count('n'),
-    threshold: it.count('t'),
-    progress: it.count('progress'),
-    nonce: it.text('nonce'),
-    migration: it.flagIfAny('migration'),
-    recoverySeal: it.flagIfAny('recovery_seal'),
-    storageType: it.label('storage_type', /^[a-z][\w-]{0,40}$/) ?? '',
-    ...(it.claim('removed_from_cluster') === true ? { removed: true as const } : {}),
+    version: reader.label('version') ?? '',
+    type: reader.text('type'),
+    initialised: reader.flag('initialized'),
+    sealed: reader.flag('sealed'),
+    shares: reader.count('n'),
+    threshold: reader.count('t'),
+    progress: reader.count('progress'),
+    nonce: reader.text('nonce'),
+    migration: reader.flagIfAny('migration'),
+    recoverySeal: reader.flagIfAny('recovery_seal'),
+    storageType: reader.label('storage_type', /^[a-z][\w-]{0,40}$/) ?? '',
+    ...(reader.claim('removed_from_cluster') === true ? { removed: true as const } : {}),
     ...omitUndefined({ clusterName, clusterId }),
   };
-  it.settle(name, 'sys/seal-status');
+  reader.settle(name, 'sys/seal-status');
   return { flavour, ...status };
 }
 
 /** `localTime` in milliseconds. @throws QuorateError `server-response`. */
 export function parseHealthStatus(name: string, status: number, body: unknown, localTime: number): HealthStatus {
-  const it = new ResponseFieldReader(unwrapResponseData(body));
-  const seconds = it.measure('server_time_utc');
+  const reader = new ResponseFieldReader(unwrapResponseData(body));
+  const seconds = reader.measure('server_time_utc');
   const health = {
     status,
-    initialised: it.flag('initialized'),
-    sealed: it.flag('sealed'),
-    standby: it.flag('standby'),
+    initialised: reader.flag('initialized'),
+    sealed: reader.flag('sealed'),
+    standby: reader.flag('standby'),
     localTime,
     ...omitUndefined({
       serverTime: seconds === undefined ? undefined : seconds * 1000,
-      enterprise: it.claim('enterprise'),
-      reachesLeader: it.claim('ha_connection_healthy'),
+      enterprise: reader.claim('enterprise'),
+      reachesLeader: reader.claim('ha_connection_healthy'),
     }),
   };
-  it.settle(name, 'sys/health');
+  reader.settle(name, 'sys/health');
   return health;
 }
 
 /** @throws QuorateError `server-response`. */
 export function parseLeaderStatus(name: string, body: unknown): LeaderStatus {
-  const it = new ResponseFieldReader(unwrapResponseData(body));
-  const leaderAddress = it.label('leader_address');
-  const activeTime = it.timestamp('active_time');
-  const haEnabled = it.flag('ha_enabled');
-  const elected = it.flagIfAny('is_self');
+  const reader = new ResponseFieldReader(unwrapResponseData(body));
+  const leaderAddress = reader.label('leader_address');
+  const activeTime = reader.timestamp('active_time');
+  const haEnabled = reader.flag('ha_enabled');
+  const elected = reader.flagIfAny('is_self');
   // Between its election and the start of service, a leader reports the zero time (both servers).
-  const serves = activeTime?.startsWith('0001-') !== true;
-  const appliedIndex = it.measure('raft_applied_index');
-  const committedIndex = it.measure('raft_committed_index');
+  const isServing = activeTime?.startsWith('0001-') !== true;
+  const appliedIndex = reader.measure('raft_applied_index');
+  const committedIndex = reader.measure('raft_committed_index');
   const leader = {
     haEnabled,
-    isSelf: !haEnabled || (elected && serves),
-    ...(elected && serves && activeTime !== undefined ? { activeTime } : {}),
+    isSelf: !haEnabled || (elected && isServing),
+    ...(elected && isServing && activeTime !== undefined ? { activeTime } : {}),
     ...omitUndefined({ leaderAddress, appliedIndex, committedIndex }),
   };
-  it.settle(name, 'sys/leader');
+  reader.settle(name, 'sys/leader');
   return leader;
 }
 
@@ -112,18 +112,18 @@ export function parseLeaderStatus(name: string, body: unknown): LeaderStatus {
 export function parseInitResponse(
   body: unknown,
 ): { readonly shares: readonly string[]; readonly rootToken: string } | undefined {
-  const it = new ResponseFieldReader(unwrapResponseData(body));
-  const unseal = it.textsIfAny('keys_base64');
-  const recovery = it.textsIfAny('recovery_keys_base64');
-  const rootToken = it.text('root_token');
-  return it.sound ? { shares: recovery.length > 0 ? recovery : unseal, rootToken } : undefined;
+  const reader = new ResponseFieldReader(unwrapResponseData(body));
+  const unseal = reader.textsIfAny('keys_base64');
+  const recovery = reader.textsIfAny('recovery_keys_base64');
+  const rootToken = reader.text('root_token');
+  return reader.sound ? { shares: recovery.length > 0 ? recovery : unseal, rootToken } : undefined;
 }
 
 /** @throws QuorateError `server-response`. */
 export function parseListResponse(name: string, path: string, body: unknown): readonly string[] {
-  const it = new ResponseFieldReader(unwrapResponseData(body));
-  const keys = it.texts('keys');
-  it.settle(name, path);
+  const reader = new ResponseFieldReader(unwrapResponseData(body));
+  const keys = reader.texts('keys');
+  reader.settle(name, path);
   return keys;
 }
 
@@ -131,10 +131,10 @@ export function parseListResponse(name: string, path: string, body: unknown): re
 export function parseAuthResponse(
   body: unknown,
 ): { readonly token: string; readonly accessor: string; readonly policies: readonly string[] } | undefined {
-  const it = new ResponseFieldReader(isRecord(body) ? body['auth'] : undefined);
-  const token = it.text('client_token');
-  const [accessor, policies] = [it.textIfAny('accessor') ?? '', it.textsIfAny('policies')];
-  return it.sound && token !== '' ? { token, accessor, policies } : undefined;
+  const reader = new ResponseFieldReader(isRecord(body) ? body['auth'] : undefined);
+  const token = reader.text('client_token');
+  const [accessor, policies] = [reader.textIfAny('accessor') ?? '', reader.textsIfAny('policies')];
+  return reader.sound && token !== '' ? { token, accessor, policies } : undefined;
 }
 
 /**
@@ -145,9 +145,9 @@ export function parseTokenLookup(
   name: string,
   data: unknown,
 ): { readonly accessor: string; readonly policies: readonly string[] } {
-  const it = new ResponseFieldReader(data);
-  const accessor = it.textIfAny('accessor') ?? '';
-  const policies = [...it.textsIfAny('policies'), ...it.textsIfAny('identity_policies')];
-  it.settle(name, 'auth/token/lookup-self');
+  const reader = new ResponseFieldReader(data);
+  const accessor = reader.textIfAny('accessor') ?? '';
+  const policies = [...reader.textsIfAny('policies'), ...reader.textsIfAny('identity_policies')];
+  reader.settle(name, 'auth/token/lookup-self');
   return { accessor, policies: [...new Set(policies)] };
 }

@@ -41,10 +41,10 @@ export async function applyResourceChanges(
     }
     // Two targets of one setup may share a mount, so skip a mount that was created in the meantime.
     if (resource.kind === 'mount' && (await diffResource(session, resource, signal)).state === 'same') continue;
-    const more = also?.(resource);
-    if (state === 'same' && more?.again !== true) continue;
-    await writeResource(session, resource, { ...resource.data, ...more?.data, ...buildCasParameter(change) }, signal);
-    const isOld = (now: ResourceChange): boolean => now.state !== 'same' && sameChange(now, change);
+    const extra = also?.(resource);
+    if (state === 'same' && extra?.again !== true) continue;
+    await writeResource(session, resource, { ...resource.data, ...extra?.data, ...buildCasParameter(change) }, signal);
+    const isOld = (current: ResourceChange): boolean => current.state !== 'same' && sameChange(current, change);
     const after = await waitUntilChangeVisible(resource.path, () => diffResource(session, resource, signal), isOld, {
       signal,
     });
@@ -92,19 +92,19 @@ async function writeResource(
 ): Promise<void> {
   const { path } = resource;
   for (let attempt = 1; ; attempt += 1) {
-    const reply = await session.request('POST', path, data, { signal });
-    if (reply.status < 300) return;
-    const upgrading = reply.errors.some((line) => line.toLowerCase().includes('upgrading'));
+    const response = await session.request('POST', path, data, { signal });
+    if (response.status < 300) return;
+    const upgrading = response.errors.some((line) => line.toLowerCase().includes('upgrading'));
     if (upgrading && attempt < MAX_WRITE_ATTEMPTS) {
       await pause(RETRY_DELAY_MS, undefined, { signal });
       continue;
     }
-    const raced = reply.errors.some((line) => line.includes('check-and-set'));
+    const isConflict = response.errors.some((line) => line.includes('check-and-set'));
     throw toResponseError(
       session.peer.name,
       `POST ${path}`,
-      reply,
-      raced ? CONCURRENT_CHANGE_HINT : chooseWriteHint(resource),
+      response,
+      isConflict ? CONCURRENT_CHANGE_HINT : chooseWriteHint(resource),
     );
   }
 }

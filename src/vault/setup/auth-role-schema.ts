@@ -92,14 +92,18 @@ export type AuthRoleConfig = AppRole | Jwt | Cert;
 
 /**
  * Creates the schema of an auth role in a setup file.
- * @param own the role's fields other than the auth method settings.
- * @param keyTtl the default TTL of secret IDs.
+ * @param roleFields the role's fields other than the auth method settings.
+ * @param defaultSecretIdTtl the default TTL of secret IDs.
  */
-export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, keyTtl: string) {
+export function createAuthRoleSchema<const E extends v.ObjectEntries>(roleFields: E, defaultSecretIdTtl: string) {
   return v.variant('method', [
-    v.strictObject({ ...own, ...approle, 'secret-id-ttl': v.optional(durationSecondsSchema, keyTtl) }),
+    v.strictObject({
+      ...roleFields,
+      ...approle,
+      'secret-id-ttl': v.optional(durationSecondsSchema, defaultSecretIdTtl),
+    }),
     v.pipe(
-      v.strictObject({ ...own, ...jwt }),
+      v.strictObject({ ...roleFields, ...jwt }),
       v.check((one) => {
         const { match, claims } = one as unknown as Jwt;
         return match === 'glob' || !hasStar(claims);
@@ -114,7 +118,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
       }, 'use either public-keys or issuer-ca, not both'),
     ),
     v.pipe(
-      v.strictObject({ ...own, ...cert }),
+      v.strictObject({ ...roleFields, ...cert }),
       v.check((one) => {
         const { certificate, authority, 'certificate-ttl': ttl } = one as unknown as Cert;
         return certificate === undefined ? authority !== undefined : authority === undefined && ttl === undefined;
@@ -135,12 +139,12 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
 export const hasUniqueNames = (names: readonly string[]): boolean => new Set(names).size === names.length;
 
 /** Reports whether roles on the same mount use the same auth method and JWT trust settings. */
-export function doRolesAgreeOnAuthMountConfig(logins: readonly AuthRoleConfig[]): boolean {
-  const trusts = new Map<string, string>();
-  return logins.every((one) => {
+export function doRolesAgreeOnAuthMountConfig(roles: readonly AuthRoleConfig[]): boolean {
+  const trustByMount = new Map<string, string>();
+  return roles.every((one) => {
     const { mount, method } = one;
     const trust = JSON.stringify(method === 'jwt' ? [one.issuer, one['public-keys'], one['issuer-ca']] : method);
-    if (!trusts.has(mount)) trusts.set(mount, trust);
-    return trusts.get(mount) === trust;
+    if (!trustByMount.has(mount)) trustByMount.set(mount, trust);
+    return trustByMount.get(mount) === trust;
   });
 }

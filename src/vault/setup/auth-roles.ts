@@ -34,34 +34,34 @@ export const ROLE_PATH_BY_AUTH_METHOD = { approle: 'role', jwt: 'role', cert: 'c
 export type RoleBasedAuthMethod = keyof typeof ROLE_PATH_BY_AUTH_METHOD;
 
 /** Builds the auth mounts, their configuration and the roles. */
-export function buildAuthResources(logins: readonly AuthRoleSpec[], files: PemFileContents): readonly VaultResource[] {
+export function buildAuthResources(roles: readonly AuthRoleSpec[], files: PemFileContents): readonly VaultResource[] {
   const methods = new Map<string, readonly VaultResource[]>();
-  for (const one of logins) if (!methods.has(one.mount)) methods.set(one.mount, buildAuthMethodResources(one, files));
+  for (const one of roles) if (!methods.has(one.mount)) methods.set(one.mount, buildAuthMethodResources(one, files));
   return [
     ...[...methods.values()].flat(),
-    ...logins.map((one) => createVaultResource(getAuthRolePath(one), buildRoleData(one, files))),
+    ...roles.map((one) => createVaultResource(getAuthRolePath(one), buildRoleData(one, files))),
   ];
 }
 
-function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): readonly VaultResource[] {
-  const { method, mount } = login;
+function buildAuthMethodResources(role: AuthRoleSpec, files: PemFileContents): readonly VaultResource[] {
+  const { method, mount } = role;
   const path = `sys/auth/${mount}`;
   if (method !== 'jwt') return [{ path, data: { type: method }, kind: 'mount' }];
   // A jwt mount is useless without a trusted issuer, so it must already exist.
-  if (login.issuer === undefined) return [{ path, data: { type: method }, kind: 'foreign' }];
+  if (role.issuer === undefined) return [{ path, data: { type: method }, kind: 'foreign' }];
   return [
     { path, data: { type: method }, kind: 'mount' },
-    createVaultResource(`auth/${mount}/config`, buildJwtConfig(login, login.issuer, files)),
+    createVaultResource(`auth/${mount}/config`, buildJwtConfig(role, role.issuer, files)),
   ];
 }
 
 /** Builds the JWT trust settings. All are set explicitly, so that an added key or URL shows as drift. */
 function buildJwtConfig(
-  login: AuthRoleConfigFor<'jwt'>,
+  role: AuthRoleConfigFor<'jwt'>,
   issuer: string,
   files: PemFileContents,
 ): Readonly<Record<string, unknown>> {
-  const { 'public-keys': keys, 'issuer-ca': ca } = login;
+  const { 'public-keys': keys, 'issuer-ca': ca } = role;
   return {
     bound_issuer: issuer,
     oidc_discovery_url: keys === undefined ? issuer : '',
@@ -72,12 +72,12 @@ function buildJwtConfig(
 }
 
 function splitPemBlocks(pem: string): readonly string[] {
-  const found = pem.match(/-----BEGIN ([A-Z ]+)-----[\s\S]+?-----END \1-----/g) ?? [];
-  return found.map((key) => key.trim());
+  const blocks = pem.match(/-----BEGIN ([A-Z ]+)-----[\s\S]+?-----END \1-----/g) ?? [];
+  return blocks.map((key) => key.trim());
 }
 
-function buildRoleData(login: AuthRoleSpec, files: PemFileContents): Readonly<Record<string, unknown>> {
-  const { policies, network, ttl } = login;
+function buildRoleData(role: AuthRoleSpec, files: PemFileContents): Readonly<Record<string, unknown>> {
+  const { policies, network, ttl } = role;
   const token = {
     token_policies: policies,
     token_no_default_policy: true,
@@ -85,30 +85,30 @@ function buildRoleData(login: AuthRoleSpec, files: PemFileContents): Readonly<Re
     token_max_ttl: ttl,
     token_bound_cidrs: network,
   };
-  switch (login.method) {
+  switch (role.method) {
     case 'approle':
       return {
         ...token,
         bind_secret_id: true,
-        secret_id_num_uses: login['secret-id-uses'],
-        secret_id_ttl: login['secret-id-ttl'],
+        secret_id_num_uses: role['secret-id-uses'],
+        secret_id_ttl: role['secret-id-ttl'],
         secret_id_bound_cidrs: network,
       };
     case 'jwt':
       return {
         ...token,
         role_type: 'jwt',
-        user_claim: login['user-claim'],
-        bound_audiences: [login.audience],
-        bound_claims: login.claims,
-        bound_claims_type: login.match === 'glob' ? 'glob' : 'string',
+        user_claim: role['user-claim'],
+        bound_audiences: [role.audience],
+        bound_claims: role.claims,
+        bound_claims_type: role.match === 'glob' ? 'glob' : 'string',
       };
     case 'cert':
       return {
         ...token,
-        certificate: files.get(login.certificate ?? '') ?? '',
-        allowed_dns_sans: login['dns-names'] ?? [],
-        allowed_common_names: login['common-names'] ?? [],
+        certificate: files.get(role.certificate ?? '') ?? '',
+        allowed_dns_sans: role['dns-names'] ?? [],
+        allowed_common_names: role['common-names'] ?? [],
       };
   }
 }
@@ -118,14 +118,14 @@ function buildRoleData(login: AuthRoleSpec, files: PemFileContents): Readonly<Re
  * @throws QuorateError `file-missing`; `file-invalid` for a file without a certificate or public key, or with a private
  * key.
  */
-export async function readAuthPemFiles(setupFile: string, logins: readonly AuthRoleConfig[]): Promise<PemFileContents> {
+export async function readAuthPemFiles(setupFile: string, roles: readonly AuthRoleConfig[]): Promise<PemFileContents> {
   const folder = dirname(resolve(setupFile));
   const files = new Map<string, string>();
-  for (const login of logins) {
+  for (const role of roles) {
     const names =
-      login.method === 'jwt'
-        ? [login['public-keys'], login['issuer-ca']]
-        : [login.method === 'cert' ? login.certificate : undefined];
+      role.method === 'jwt'
+        ? [role['public-keys'], role['issuer-ca']]
+        : [role.method === 'cert' ? role.certificate : undefined];
     for (const name of names) if (name !== undefined) files.set(name, await readPem(resolve(folder, name)));
   }
   return files;

@@ -73,12 +73,12 @@ export async function diffResource(
 }
 
 /** Compares one field. Order matters for SQL statements, but not for other lists. */
-function isSame(key: string, wanted: unknown, live: LiveResource): boolean {
-  const there = live[key];
-  if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
-  if (Array.isArray(wanted) && wanted.length === 0)
-    return there === undefined || there === null || valueMatchesReadBack([], there) || isEmpty(there);
-  return fieldMatchesReadBack(key, wanted, live);
+function isSame(key: string, desired: unknown, live: LiveResource): boolean {
+  const actual = live[key];
+  if (key.endsWith('_statements')) return isDeepStrictEqual(desired, actual);
+  if (Array.isArray(desired) && desired.length === 0)
+    return actual === undefined || actual === null || valueMatchesReadBack([], actual) || isEmpty(actual);
+  return fieldMatchesReadBack(key, desired, live);
 }
 
 const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
@@ -100,23 +100,28 @@ export const isAclPolicyPath = (path: string): boolean => path.startsWith('sys/p
 async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<LiveResource | undefined> {
   // An audit device has no read endpoint (Vault 1.14.0), so find it in the list of devices.
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
-  const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
-  if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOT_FOUND_ERRORS.test(line)))) {
+  const response = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, {
+    signal,
+  });
+  if (
+    response.status === 404 ||
+    (response.status === 400 && response.errors.some((line) => NOT_FOUND_ERRORS.test(line)))
+  ) {
     return undefined;
   }
-  if (reply.status !== 200) {
+  if (response.status !== 200) {
     const hint = "Use a token that can read and write mounts, policies, roles and the mounts' contents.";
-    throw toResponseError(session.peer.name, `GET ${path}`, reply, hint);
+    throw toResponseError(session.peer.name, `GET ${path}`, response, hint);
   }
-  const body = reply.body as { readonly data?: unknown };
+  const body = response.body as { readonly data?: unknown };
   const data = (body.data ?? body) as LiveResource;
   if (device !== undefined) return data[`${device}/`] as LiveResource | undefined;
   // An audited header's settings are nested under its name.
   const header = /^sys\/config\/auditing\/request-headers\/(.+)$/.exec(path)?.[1];
   if (header !== undefined) return data[header] as LiveResource | undefined;
   // The lockout setting is written nested but returned flat (OpenBao 2.7.2, Vault 1.14.0).
-  const { user_lockout_disable: unlocked } = data;
-  if (unlocked !== undefined) return { ...data, user_lockout_config: { lockout_disable: unlocked } };
+  const { user_lockout_disable: isLockoutDisabled } = data;
+  if (isLockoutDisabled !== undefined) return { ...data, user_lockout_config: { lockout_disable: isLockoutDisabled } };
   const details = data['connection_details'];
   return typeof details === 'object' && details !== null ? { ...data, ...details } : data;
 }

@@ -21,18 +21,18 @@ export type PolicyRule = readonly [path: string, ...capabilities: readonly strin
 
 /**
  * Renders a policy as HCL. Paths and capabilities come from quorate and need no escaping.
- * @param refused a denied request parameter, by path.
+ * @param deniedParameters a denied request parameter, by path.
  */
 export function renderPolicyHcl(
   rules: readonly PolicyRule[],
-  refused: ReadonlyMap<string, string> = new Map(),
+  deniedParameters: ReadonlyMap<string, string> = new Map(),
 ): string {
   return rules
     .map(([path, ...capabilities]) => {
       const list = capabilities.map((one) => `"${one}"`).join(', ');
-      const parameter = refused.get(path);
-      const more = parameter === undefined ? '' : `  denied_parameters = { "${parameter}" = [] }\n`;
-      return `path "${path}" {\n  capabilities = [${list}]\n${more}}\n`;
+      const parameter = deniedParameters.get(path);
+      const deniedLine = parameter === undefined ? '' : `  denied_parameters = { "${parameter}" = [] }\n`;
+      return `path "${path}" {\n  capabilities = [${list}]\n${deniedLine}}\n`;
     })
     .join('');
 }

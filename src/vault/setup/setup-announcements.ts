@@ -57,8 +57,8 @@ export async function writeSetupAnnouncement(
   const folder = join(records, FOLDER);
   await ensurePrivateFolder(folder);
   const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
-  const said: SetupAnnouncement = { version: 1, command, time, paths, login: hashes };
-  await writeNewFile(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
+  const announcement: SetupAnnouncement = { version: 1, command, time, paths, login: hashes };
+  await writeNewFile(join(folder, name), `${JSON.stringify(announcement, undefined, 2)}\n`);
   return undefined;
 }
 
@@ -83,8 +83,8 @@ interface Setup extends SetupAnnouncement {
 export class SetupAnnouncements {
   readonly #folder: string;
   /** Names of the files already read. Files never change once written. */
-  readonly #read = new Set<string>();
-  readonly #byLogin = new Map<string, Setup[]>();
+  readonly #readFiles = new Set<string>();
+  readonly #byAccessorHash = new Map<string, Setup[]>();
 
   /** @param records the records folder, which need not exist yet. */
   constructor(records: string) {
@@ -94,15 +94,15 @@ export class SetupAnnouncements {
   /** Reads the files added since the last call. Unreadable files are skipped, and so suppress no alert. */
   async refresh(): Promise<void> {
     const names = await readdir(this.#folder).catch(() => []);
-    for (const name of names.filter((one) => one.endsWith('.json') && !this.#read.has(one))) {
+    for (const name of names.filter((one) => one.endsWith('.json') && !this.#readFiles.has(one))) {
       const content = await readTextFile(join(this.#folder, name), MAX_SETUP_FILE_BYTES).catch(() => '');
-      const read = v.safeParse(v.pipe(v.string(), v.parseJson(), setupAnnouncementSchema), content);
+      const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), setupAnnouncementSchema), content);
       // The file may be partly copied, so try it again next time.
-      if (!read.success) continue;
-      this.#read.add(name);
-      const setup: Setup = { ...read.output, made: new Map() };
-      for (const login of new Set(Object.values(setup.login))) {
-        this.#byLogin.set(login, [...(this.#byLogin.get(login) ?? []), setup]);
+      if (!parsed.success) continue;
+      this.#readFiles.add(name);
+      const setup: Setup = { ...parsed.output, made: new Map() };
+      for (const accessorHash of new Set(Object.values(setup.login))) {
+        this.#byAccessorHash.set(accessorHash, [...(this.#byAccessorHash.get(accessorHash) ?? []), setup]);
       }
     }
   }
@@ -114,13 +114,13 @@ export class SetupAnnouncements {
   commandOf({ auth, request: { id = '', path }, time }: AuditEntry): string | undefined {
     if (!SETUP_WRITABLE_PATH.test(path)) return undefined;
     const at = Date.parse(time);
-    return this.#byLogin.get(auth?.accessor ?? '')?.find((setup) => {
+    return this.#byAccessorHash.get(auth?.accessor ?? '')?.find((setup) => {
       const from = Date.parse(setup.time);
       const planned = setup.paths.filter((one) => one === path).length;
       if (planned === 0 || at < from - CLOCK_TOLERANCE_MS || at > from + MAX_SETUP_DURATION_MS) return false;
-      const made = setup.made.get(path) ?? new Set();
-      if (made.size < planned) setup.made.set(path, made.add(id));
-      return made.has(id);
+      const requestIds = setup.made.get(path) ?? new Set();
+      if (requestIds.size < planned) setup.made.set(path, requestIds.add(id));
+      return requestIds.has(id);
     })?.command;
   }
 }

@@ -41,9 +41,9 @@ export async function readAuthRoles(
   },
   signal: AbortSignal,
 ): Promise<readonly AuthRole[]> {
-  const folders = Object.entries(search.mounts).flatMap(([mount, about]) =>
+  const folders = Object.entries(search.mounts).flatMap(([mount, mountInfo]) =>
     search.methods
-      .filter((method) => method === about?.['type'])
+      .filter((method) => method === mountInfo?.['type'])
       .map((method) => `auth/${mount}${ROLE_PATH_BY_AUTH_METHOD[method]}`),
   );
   const listed = await mapConcurrent(folders, MAX_CONCURRENT_READS, async (folder) =>
@@ -62,19 +62,23 @@ export function describeStaleRole({ path, settings }: AuthRole): StaleResource {
 }
 
 /**
- * Finds the roles that `isOurs` attributes to a setup file and whose paths are not `wanted`.
+ * Finds the roles that `isCreatedBySetup` attributes to a setup file and whose paths are not `desiredPaths`.
  * @throws as `readAuthMounts`.
  */
 export async function findStaleAuthRoles(
   session: PeerSession,
-  isOurs: (login: ResponseFields) => boolean,
-  wanted: ReadonlySet<string>,
+  isCreatedBySetup: (settings: ResponseFields) => boolean,
+  desiredPaths: ReadonlySet<string>,
   signal: AbortSignal,
 ): Promise<readonly StaleResource[]> {
   const mounts = await readAuthMounts(session, signal);
   // A setup file cannot describe a Kubernetes role, so such a role is never its leftover.
-  const roles = await readAuthRoles(session, { mounts, methods: ['approle', 'jwt', 'cert'], skipped: wanted }, signal);
-  return roles.filter(({ settings }) => isOurs(settings)).map(describeStaleRole);
+  const roles = await readAuthRoles(
+    session,
+    { mounts, methods: ['approle', 'jwt', 'cert'], skipped: desiredPaths },
+    signal,
+  );
+  return roles.filter(({ settings }) => isCreatedBySetup(settings)).map(describeStaleRole);
 }
 
 /**
@@ -88,8 +92,8 @@ export async function deleteStaleResources(
 ): Promise<void> {
   for (const { path } of leftovers) {
     await session.delete(path, { signal });
-    const look = (): Promise<unknown> => session.read(path, { signal });
-    await waitUntilChangeVisible(path, look, (left) => left !== null, { signal, what: 'deleted' });
+    const readResource = (): Promise<unknown> => session.read(path, { signal });
+    await waitUntilChangeVisible(path, readResource, (remaining) => remaining !== null, { signal, what: 'deleted' });
     onDone(path);
   }
 }

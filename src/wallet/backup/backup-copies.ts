@@ -55,7 +55,7 @@ export async function ensureBackupCopies(
   plan: BackupPlan,
 ): Promise<{ readonly report: BackupReport; readonly copies: readonly BackupCopy[] }> {
   const failures: QuorateError[] = [];
-  const noteFailure = (error: unknown): void => {
+  const recordFailure = (error: unknown): void => {
     rethrowUnexpected(error);
     failures.push(error);
   };
@@ -70,7 +70,7 @@ export async function ensureBackupCopies(
         found: await findBackups(wallet, node.name, epoch, plan.config, folder),
       });
     } catch (error) {
-      noteFailure(error);
+      recordFailure(error);
     }
   }
   if (targets.length === 0 && failures[0] !== undefined) throw failures[0];
@@ -80,12 +80,12 @@ export async function ensureBackupCopies(
   const copies: BackupCopy[] = [];
   for (const { folder: parent, offDisk, region, found } of targets) {
     try {
-      const there = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
-      const folder = there ?? (await writeCopy(parent, backup));
-      if (there === undefined) await readBackup(wallet, folder);
-      copies.push({ folder, offDisk, ...omitUndefined({ region }), written: there === undefined });
+      const existingFolder = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
+      const folder = existingFolder ?? (await writeCopy(parent, backup));
+      if (existingFolder === undefined) await readBackup(wallet, folder);
+      copies.push({ folder, offDisk, ...omitUndefined({ region }), written: existingFolder === undefined });
     } catch (error) {
-      noteFailure(error);
+      recordFailure(error);
     }
   }
   const report: BackupReport = {
@@ -100,8 +100,8 @@ export async function ensureBackupCopies(
   if (failure === undefined) return { report, copies };
   if (copies.length === 0) throw failure;
   await publishBackupReport(node, report);
-  const good = `The backup was verified in ${copies.map(({ folder }) => folder).join(', ')}.`;
-  throw new QuorateError(failure.code, failure.message, { hint: `${good} ${failure.hint ?? ''}` });
+  const verifiedNote = `The backup was verified in ${copies.map(({ folder }) => folder).join(', ')}.`;
+  throw new QuorateError(failure.code, failure.message, { hint: `${verifiedNote} ${failure.hint ?? ''}` });
 }
 
 /** Reads and verifies all files of a node's backups of an epoch in `parent`. Skips backups for other custodians. */
@@ -151,8 +151,8 @@ async function writeCopy(parent: string, { signed, files }: ShareBackup): Promis
   const { wallet, node, epoch } = signed.manifest.header;
   const name = `${formatBackupPrefix(wallet, node, epoch)}${signed.hash.slice(0, 8)}`;
   const suffix = randomBytes(3).toString('hex');
-  const draft = join(parent, `.${name}.${suffix}`);
-  const all = new Map<string, string | Uint8Array>([
+  const temporaryFolder = join(parent, `.${name}.${suffix}`);
+  const allFiles = new Map<string, string | Uint8Array>([
     ...files,
     ['combine.py', COMBINE_PASSPHRASE_PIECES_SCRIPT],
     ['README.txt', renderRestoreInstructions(signed.manifest)],
@@ -160,15 +160,15 @@ async function writeCopy(parent: string, { signed, files }: ShareBackup): Promis
     [BACKUP_MANIFEST_FILE, signed.text],
   ]);
   try {
-    await mkdir(join(draft, PASSPHRASE_PIECES_FOLDER), { recursive: true, mode: 0o700 });
-    for (const [file, data] of all) await writeNewFile(join(draft, file), data);
+    await mkdir(join(temporaryFolder, PASSPHRASE_PIECES_FOLDER), { recursive: true, mode: 0o700 });
+    for (const [file, data] of allFiles) await writeNewFile(join(temporaryFolder, file), data);
     // A damaged copy keeps its name, and stays for inspection.
     const folder = join(parent, (await readdir(parent)).includes(name) ? `${name}-${suffix}` : name);
-    await rename(draft, folder);
+    await rename(temporaryFolder, folder);
     await syncFolder(parent);
     return folder;
   } catch (error) {
-    await rm(draft, { recursive: true, force: true }).catch(() => undefined);
+    await rm(temporaryFolder, { recursive: true, force: true }).catch(() => undefined);
     throw toFileError(parent, error);
   }
 }
@@ -179,17 +179,17 @@ async function writeCopy(parent: string, { signed, files }: ShareBackup): Promis
  * @throws QuorateError `file-missing`; `policy` for a folder inside the node's home.
  */
 export async function isOnSeparateFileSystem(folder: string, home: string): Promise<boolean> {
-  const real = await realpath(folder).catch((error: unknown) => {
+  const realFolder = await realpath(folder).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw toFileError(folder, error);
     throw new QuorateError('file-missing', `the backup folder ${folder} does not exist`, {
       hint: "Mount the backup folder's storage, or correct the path, and run quorate shares backup.",
     });
   });
-  const own = await realpath(home);
-  if (`${real}/`.startsWith(`${own}/`)) {
+  const realHome = await realpath(home);
+  if (`${realFolder}/`.startsWith(`${realHome}/`)) {
     throw new QuorateError('policy', `the backup folder ${folder} is inside the node's home folder`, {
       hint: 'Use a folder on separate storage, so that the backup survives the loss of the node.',
     });
   }
-  return (await stat(real)).dev !== (await stat(own)).dev;
+  return (await stat(realFolder)).dev !== (await stat(realHome)).dev;
 }

@@ -49,22 +49,24 @@ export async function createShareBackup(
   node: MpcNode,
   epoch: ShareEpochState,
   config: WalletBackupConfig,
-  tools: ShareBackupDependencies,
+  dependencies: ShareBackupDependencies,
 ): Promise<ShareBackup> {
-  const { openpgp } = tools;
-  const keys = await loadCustodianKeys(config, tools);
-  const random = randomFillSync(new Uint8Array(BACKUP_PASSPHRASE_BYTES));
-  const passphrase = encodeSecretHex(random);
-  const pieces = await splitPassphrase(random, keys.length, config.threshold).finally(() => random.fill(0));
+  const { openpgp } = dependencies;
+  const keys = await loadCustodianKeys(config, dependencies);
+  const passphraseBytes = randomFillSync(new Uint8Array(BACKUP_PASSPHRASE_BYTES));
+  const passphrase = encodeSecretHex(passphraseBytes);
+  const pieces = await splitPassphrase(passphraseBytes, keys.length, config.threshold).finally(() =>
+    passphraseBytes.fill(0),
+  );
   try {
-    const { header, shares } = await withDecryptedShare(wallet, node, epoch, async (own) => ({
-      header: own.header,
-      shares: await openpgp.encryptWithPassphrase(own.salted, passphrase),
+    const { header, shares } = await withDecryptedShare(wallet, node, epoch, async (decrypted) => ({
+      header: decrypted.header,
+      shares: await openpgp.encryptWithPassphrase(decrypted.salted, passphrase),
     }));
     const files = new Map([[BACKUP_SHARES_FILE, shares]]);
     const custodians: BackupManifestCustodian[] = [];
-    for (const [at, piece] of pieces.entries()) {
-      const { custodian, key } = keys[at] as (typeof keys)[number];
+    for (const [index, piece] of pieces.entries()) {
+      const { custodian, key } = keys[index] as (typeof keys)[number];
       const encrypted = new TextEncoder().encode(await piece.expose((bytes) => openpgp.encryptToKey(bytes, key)));
       files.set(getPassphrasePiecePath(custodian.name), encrypted);
       const ssh = omitUndefined({ ssh: custodian.ssh?.fingerprint });

@@ -6,16 +6,16 @@ export function assertNoSharedCustodians(
   wallet: string,
   nodes: Readonly<Record<string, { readonly backup?: WalletBackupConfig | undefined }>>,
 ): void {
-  const served = new Map<string, string>();
+  const nodeByIdentifier = new Map<string, string>();
   for (const [node, { backup }] of Object.entries(nodes)) {
     for (const custodian of backup?.custodians ?? []) {
-      for (const identity of listCustodianIdentifiers(custodian)) {
-        const other = served.get(identity) ?? node;
-        served.set(identity, node);
-        if (other === node) continue;
+      for (const identifier of listCustodianIdentifiers(custodian)) {
+        const otherNode = nodeByIdentifier.get(identifier) ?? node;
+        nodeByIdentifier.set(identifier, node);
+        if (otherNode === node) continue;
         throw new QuorateError(
           'policy',
-          `${custodian.name} (or their key) is a backup custodian of both ${other} and ${node} of ${wallet}`,
+          `${custodian.name} (or their key) is a backup custodian of both ${otherNode} and ${node} of ${wallet}`,
           {
             hint: 'Give each node different custodians: anyone who can decrypt two backups has two key shares.',
           },

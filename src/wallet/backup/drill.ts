@@ -62,12 +62,12 @@ export async function readBackupDrills(
     const file = join(folder, DRILLS_FOLDER, name);
     const bytes = normaliseTextFile(await readFileWithLimit(file));
     const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), drillSchema), new TextDecoder().decode(bytes));
-    const checked = await ignoreMissingFile(
+    const signatureCheck = await ignoreMissingFile(
       sshKeygen.check({ namespace: DRILL_SIGNATURE_NAMESPACE, signature: `${file}.sig`, bytes }),
     );
     const drill = parsed.success && parsed.output.manifest === hash ? parsed.output : undefined;
-    const pinned = manifest.custodians.find((one) => one.name === drill?.custodian)?.ssh;
-    const isSigned = checked?.ok === true && checked.key === pinned;
+    const pinnedKey = manifest.custodians.find((one) => one.name === drill?.custodian)?.ssh;
+    const isSigned = signatureCheck?.ok === true && signatureCheck.key === pinnedKey;
     if (drill === undefined || !isSigned || Date.parse(drill.time) > Date.now() + CLOCK_TOLERANCE_MS)
       invalid.push(name);
     else if (drill.time > (last.get(drill.custodian) ?? '')) last.set(drill.custodian, drill.time);

@@ -105,8 +105,8 @@ export function verifyBackupManifest(
       'Use another copy. If the node has a new signing key, add the old key to former-signing-keys.',
     );
   }
-  const view = computeWalletState(wallet, manifest.statements).epochs.get(epoch);
-  if (view !== undefined && findCommittedShareHeader(wallet, view, node)?.hash === hash) return view;
+  const epochState = computeWalletState(wallet, manifest.statements).epochs.get(epoch);
+  if (epochState !== undefined && findCommittedShareHeader(wallet, epochState, node)?.hash === hash) return epochState;
   throw invalidBackupError(
     `the backup manifest does not prove that the MPC nodes in quorate.yaml approved this share (key share epoch ${epoch})`,
     'Use the version of quorate.yaml that was current when the backed-up share was created: it has the right MPC nodes and signing keys.',

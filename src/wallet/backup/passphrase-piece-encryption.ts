@@ -32,10 +32,10 @@ export async function createPassphrasePieceReceiver(
   node: MpcNode,
   backup: SignedBackupManifest,
 ): Promise<{ readonly request: PassphrasePieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
-  const opener = createDecryptorFromPem(
+  const decryptor = createDecryptorFromPem(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
-  const unsigned = { nonce: randomUUID(), recipient: opener.key };
+  const unsigned = { nonce: randomUUID(), recipient: decryptor.key };
   const { signature } = await signNodeStatement(
     FORMAT,
     serialiseRequest(unsigned, backup),
@@ -43,8 +43,8 @@ export async function createPassphrasePieceReceiver(
     node.keys.signer,
   );
   const open = async ({ enc, ciphertext }: EncryptedPiece): Promise<Secret> => {
-    const sealed = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
-    const bytes = await opener.open(sealed, INFO, new TextEncoder().encode(unsigned.nonce));
+    const encrypted = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
+    const bytes = await decryptor.open(encrypted, INFO, new TextEncoder().encode(unsigned.nonce));
     try {
       return new Secret(bytes);
     } finally {

@@ -43,10 +43,10 @@ function decodePiece(piece: Secret): Uint8Array | undefined {
 
 /** @throws QuorateError `share-owner` if the manifest has no custodian with that name. */
 export function findBackupCustodian({ custodians }: BackupManifest, name: string): BackupManifestCustodian {
-  const found = custodians.find(
+  const custodian = custodians.find(
     (one) => slugifyCustodianName(one.name) === slugifyCustodianName(name.normalize('NFC')),
   );
-  if (found !== undefined) return found;
+  if (custodian !== undefined) return custodian;
   throw new QuorateError('share-owner', 'this backup has no custodian with that name', {
     hint: `Its custodians are ${custodians.map((one) => one.name).join(', ')}.`,
   });
@@ -55,17 +55,17 @@ export function findBackupCustodian({ custodians }: BackupManifest, name: string
 /**
  * Finds a piece in the manifest.
  * @returns its custodian, and its x-coordinate in hexadecimal.
- * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expected`.
+ * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expectedCustodian`.
  */
 export function identifyPassphrasePieceOwner(
   manifest: BackupManifest,
   piece: Secret,
-  expected?: string,
+  expectedCustodian?: string,
 ): { readonly custodian: BackupManifestCustodian; readonly x: string } {
-  const whose = expected === undefined ? 'this' : `${expected}'s input`;
+  const subject = expectedCustodian === undefined ? 'this' : `${expectedCustodian}'s input`;
   const bytes = decodePiece(piece);
   if (bytes === undefined) {
-    throw new QuorateError('share-invalid', `${whose} is not a valid piece of the backup passphrase`, {
+    throw new QuorateError('share-invalid', `${subject} is not a valid piece of the backup passphrase`, {
       hint: "A piece of the backup passphrase has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
     });
   }
@@ -77,12 +77,12 @@ export function identifyPassphrasePieceOwner(
   const custodian = manifest.custodians.find((one) => one.piece === hash);
   if (custodian === undefined) {
     const { node, epoch } = manifest.header;
-    throw new QuorateError('share-unknown', `${whose} does not belong to this backup of ${node}, epoch ${epoch}`, {
+    throw new QuorateError('share-unknown', `${subject} does not belong to this backup of ${node}, epoch ${epoch}`, {
       hint: "Each backup has different passphrase pieces. Use the file from this backup's pieces folder.",
     });
   }
-  if (expected === undefined || custodian.name === expected) return { custodian, x };
-  throw new QuorateError('share-owner', `${whose} is ${custodian.name}'s backup piece`);
+  if (expectedCustodian === undefined || custodian.name === expectedCustodian) return { custodian, x };
+  throw new QuorateError('share-owner', `${subject} is ${custodian.name}'s backup piece`);
 }
 
 /**

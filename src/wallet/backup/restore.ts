@@ -56,28 +56,33 @@ export async function checkBackupRestorable(
     );
   }
   const { commit } = verifyBackupManifest(wallet, signed);
-  const view = computeWalletState(wallet, await node.store.statements());
-  const stored = view.epochs.get(header.epoch);
-  if (stored?.commit !== undefined && stored.commit !== commit) {
+  const walletState = computeWalletState(wallet, await node.store.statements());
+  const storedEpoch = walletState.epochs.get(header.epoch);
+  if (storedEpoch?.commit !== undefined && storedEpoch.commit !== commit) {
     throw invalidBackupError(
       `the backup does not match the shares that the nodes committed as epoch ${header.epoch}`,
       'Use the backup of this wallet.',
     );
   }
-  const committed = Math.max(view.committed, (await requireNodeState(node)).committed);
-  const isInStore = stored?.commit !== undefined;
+  const committed = Math.max(walletState.committed, (await requireNodeState(node)).committed);
+  const isInStore = storedEpoch?.commit !== undefined;
   if (committed <= header.epoch) {
     return {
       committed,
       isInStore,
-      isPresent: stored !== undefined && isInStore && (await canRead(wallet, node, stored)),
+      isPresent: storedEpoch !== undefined && isInStore && (await canRead(wallet, node, storedEpoch)),
     };
   }
-  const source = header.from ?? header.epoch;
-  const again = [...view.epochs.values()].find(
-    (one) => one.epoch >= committed && one.abandoned.size === 0 && one.staged.get(node.name)?.header.from === source,
+  const sourceEpoch = header.from ?? header.epoch;
+  const restagedEpoch = [...walletState.epochs.values()].find(
+    (one) =>
+      one.epoch >= committed && one.abandoned.size === 0 && one.staged.get(node.name)?.header.from === sourceEpoch,
   );
-  return { committed, isInStore, isPresent: again !== undefined && (await canRead(wallet, node, again)) };
+  return {
+    committed,
+    isInStore,
+    isPresent: restagedEpoch !== undefined && (await canRead(wallet, node, restagedEpoch)),
+  };
 }
 
 async function canRead(wallet: Wallet, node: MpcNode, epoch: ShareEpochState): Promise<boolean> {

@@ -11,14 +11,14 @@ const VERIFIER_TIMEOUT_MS = 60_000;
 type Headers = readonly Omit<ShareHeader, 'hash'>[];
 
 /**
- * Runs a wallet's verifier on an epoch's public data, and on a node's share if `own` is given.
+ * Runs a wallet's verifier on an epoch's public data, and on a node's share if `nodeShare` is given.
  * @throws QuorateError `commitment-mismatch` if the verifier rejects the input; `program-missing`, `program-failed`.
  */
 export async function verifyShareWithExternalProgram(
   context: CommandContext,
   program: string,
   headers: Headers,
-  own?: { readonly node: string; readonly share: Uint8Array },
+  nodeShare?: { readonly node: string; readonly share: Uint8Array },
 ): Promise<void> {
   const { run } = await context.programs();
   const [first] = headers;
@@ -33,10 +33,10 @@ export async function verifyShareWithExternalProgram(
     commitment,
     run: runId,
     nodes,
-    node: own?.node,
+    node: nodeShare?.node,
   });
   const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const share = own && encodeBase64Bytes(own.share);
+  const share = nodeShare && encodeBase64Bytes(nodeShare.share);
   const stdin = share
     ? concatBytes([encode(`${json.slice(0, -1)},"share":"`), share, encode('"}\n')])
     : encode(`${json}\n`);
@@ -56,10 +56,10 @@ export async function verifyShareWithExternalProgram(
     share?.fill(0);
     stdin.fill(0);
   }
-  const what = own === undefined ? 'public commitment' : `share on ${own.node}`;
+  const subject = nodeShare === undefined ? 'public commitment' : `share on ${nodeShare.node}`;
   throw new QuorateError(
     'commitment-mismatch',
-    `the verifier program reports that key share epoch ${epoch ?? 0} has an invalid ${what}`,
+    `the verifier program reports that key share epoch ${epoch ?? 0} has an invalid ${subject}`,
     {
       hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
     },
@@ -86,8 +86,8 @@ export async function verifyCommitmentWithExternalProgram(
 export function createExternalShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
   if (verifier === undefined) return undefined;
   const { program, readsShare } = verifier;
-  return (headers, own) =>
+  return (headers, nodeShare) =>
     readsShare
-      ? verifyShareWithExternalProgram(context, program, headers, own)
+      ? verifyShareWithExternalProgram(context, program, headers, nodeShare)
       : verifyCommitmentWithExternalProgram(context, program, headers);
 }

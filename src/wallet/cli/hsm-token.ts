@@ -47,43 +47,48 @@ export async function readNodeHsmToken(home: string): Promise<NodeHsmToken | und
  * @throws QuorateError `file-exists` if another token is recorded.
  */
 export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promise<void> {
-  const before = await readNodeHsmToken(home);
-  if (before === undefined) {
+  const recordedToken = await readNodeHsmToken(home);
+  if (recordedToken === undefined) {
     await createFileAtomically(getTokenFilePath(home), `${JSON.stringify(token)}\n`);
     return;
   }
-  if (before.module === token.module && before.serial === token.serial) return;
+  if (recordedToken.module === token.module && recordedToken.serial === token.serial) return;
   throw new QuorateError('file-exists', `the node in ${home} already has its keys in another HSM token`, {
     hint: 'Use the HSM token that the node was enrolled with. For another MPC node, use a separate --home folder.',
   });
 }
 
 /**
- * Opens a logged-in read-write session that lasts until `close`, and returns the token that `choice` selected.
+ * Opens a logged-in read-write session that lasts until `close`, and returns the token that `tokenOptions` selected.
  * @throws QuorateError as `withHsmSession`.
  */
 export async function openNodeHsmSession(
   context: CommandContext,
-  choice: HsmTokenOptionValues,
+  tokenOptions: HsmTokenOptionValues,
   pin: HsmPinOptionValues,
 ): Promise<{ readonly session: OutOfProcessPkcs11Session; readonly token: NodeHsmToken; readonly close: () => void }> {
   const { withHsmSession } = await import('../../hsm/cli/open-session.ts');
   return new Promise((resolve, reject) => {
-    const use = (
+    const holdSessionOpen = (
       session: OutOfProcessPkcs11Session,
       { path }: { readonly path: string },
-      found: HsmToken,
+      hsmToken: HsmToken,
     ): Promise<void> =>
       new Promise((close) => {
-        resolve({ session, token: { module: path, serial: found.serial, label: found.label }, close });
+        resolve({ session, token: { module: path, serial: hsmToken.serial, label: hsmToken.label }, close });
       });
-    withHsmSession(context, { ...choice, ...resolvePinSource(context, pin) }, { write: true }, use).catch(reject);
+    withHsmSession(
+      context,
+      { ...tokenOptions, ...resolvePinSource(context, pin) },
+      { write: true },
+      holdSessionOpen,
+    ).catch(reject);
   });
 }
 
 function resolvePinSource({ env }: CommandContext, pin: HsmPinOptionValues): HsmPinOptionValues {
-  const named = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
-  if (named) return pin;
+  const hasPinOption = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
+  if (hasPinOption) return pin;
   const file = env['QUORATE_PIN_FILE'];
   if (file !== undefined && file !== '') return { ...pin, 'pin-file': file };
   return (env['CREDENTIALS_DIRECTORY'] ?? '') === '' ? pin : { ...pin, 'pin-credential': 'quorate-pin' };

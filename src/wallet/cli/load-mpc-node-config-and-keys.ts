@@ -30,46 +30,46 @@ export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
  */
 export async function loadMpcNodeAndLogIn(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<MpcNode> {
-  return (await loadMpcNodeWithDeferredLogin(context, known, values, options))();
+  return (await loadMpcNodeWithDeferredLogin(context, loadedWallet, values, options))();
 }
 
 /** Like `loadMpcNodeAndLogIn`, but logs in when the result is called: the token could expire during a long input. */
 export async function loadMpcNodeWithDeferredLogin(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<() => Promise<MpcNode>> {
-  getShareLocation(known, resolveNodeName(context, values.node));
-  const keys = await openNodeKeys(context, known, values, options);
+  getShareLocation(loadedWallet, resolveNodeName(context, values.node));
+  const keys = await openNodeKeys(context, loadedWallet, values, options);
   context.atEnd(keys.close);
-  return () => connectNode(context, known, values, keys);
+  return () => connectNode(context, loadedWallet, values, keys);
 }
 
 async function connectNode(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   keys: OpenedNodeKeys,
 ): Promise<MpcNode> {
-  const node = await connectToNodeKvStore(context, known, keys);
+  const node = await connectToNodeKvStore(context, loadedWallet, keys);
   const backUp: MpcNode['backUp'] = async (epoch) => {
     const { ensureBackupCopies } = await import('../backup/backup-copies.ts');
-    const plan = await loadBackupPlan(context, known, node.name, values);
-    const { report, copies } = await ensureBackupCopies(known.wallet, node, epoch, plan);
+    const plan = await loadBackupPlan(context, loadedWallet, node.name, values);
+    const { report, copies } = await ensureBackupCopies(loadedWallet.wallet, node, epoch, plan);
     for (const copy of copies.filter(({ written }) => written)) context.output.say(`backup  ${copy.folder}`);
     if (copies.some(({ written }) => written)) warnIfBackupOnSameDisk(context, copies);
     return report;
   };
-  const hasFolders = (known.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
+  const hasFolders = (loadedWallet.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
   return {
     ...node,
     ...omitUndefined({
-      verify: createExternalShareVerifier(context, known.wallet),
+      verify: createExternalShareVerifier(context, loadedWallet.wallet),
       backUp: hasFolders ? backUp : undefined,
     }),
   };
@@ -81,25 +81,28 @@ async function connectNode(
  */
 export async function loadBackupPlan(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   node: string,
   values: Pick<MpcNodeOptionValues, 'home'>,
-  moreCopies: WalletBackupConfig['copies'] = [],
+  extraCopies: WalletBackupConfig['copies'] = [],
 ): Promise<BackupPlan> {
-  const config = known.config?.nodes[node]?.backup;
-  if (known.config === undefined || config === undefined) {
+  const config = loadedWallet.config?.nodes[node]?.backup;
+  if (loadedWallet.config === undefined || config === undefined) {
     throw new QuorateError('usage', `quorate.yaml defines no backup for ${node}`, {
       hint: 'Add "backup:" with a threshold and custodians to the node; see docs/wallet-backup.md.',
     });
   }
-  assertNoSharedCustodians(known.wallet.name, known.config.nodes);
-  const base = (await context.config())?.folder ?? context.cwd;
-  const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
+  assertNoSharedCustodians(loadedWallet.wallet.name, loadedWallet.config.nodes);
+  const baseFolder = (await context.config())?.folder ?? context.cwd;
+  const allCopies = [
+    ...config.copies.map((copy) => ({ ...copy, folder: resolve(baseFolder, copy.folder) })),
+    ...extraCopies,
+  ];
   return {
-    config: { ...config, copies: [...new Map(all.map((copy) => [copy.folder, copy])).values()] },
+    config: { ...config, copies: [...new Map(allCopies.map((copy) => [copy.folder, copy])).values()] },
     home: resolveMpcNodeHomeFolder(context, values.home),
     openpgp: await context.openpgp(),
-    readKey: (file) => readFileWithLimit(resolve(base, file)),
+    readKey: (file) => readFileWithLimit(resolve(baseFolder, file)),
   };
 }
 

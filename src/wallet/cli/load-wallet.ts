@@ -74,33 +74,35 @@ export async function loadConfiguredWallet(
   values: { readonly 'accept-shared-root'?: boolean } = {},
 ): Promise<ConfiguredWallet> {
   const config = await context.config();
-  const found = config?.wallets[name];
-  if (found === undefined) {
+  const walletConfig = config?.wallets[name];
+  if (walletConfig === undefined) {
     const names = Object.keys(config?.wallets ?? {});
     throw new QuorateError('usage', 'quorate.yaml has no wallet with that name', {
       hint: names.length === 0 ? 'Define the wallet under "wallets:".' : `Available wallets: ${names.join(', ')}.`,
     });
   }
   const clusters = config?.clusters ?? {};
-  const accepted = found['accept-shared-root'] || values['accept-shared-root'] === true;
+  const accepted = walletConfig['accept-shared-root'] || values['accept-shared-root'] === true;
   const sharedBy: WalletWithConfig['sharedBy'] = (ids) => {
-    const shared = findSharedClusters(found, clusters, ids);
-    assertSeparateClusters(name, shared, accepted);
-    return shared;
+    const sharedClusters = findSharedClusters(walletConfig, clusters, ids);
+    assertSeparateClusters(name, sharedClusters, accepted);
+    return sharedClusters;
   };
   sharedBy();
-  assertDistinctShareLocations(name, found, clusters);
+  assertDistinctShareLocations(name, walletConfig, clusters);
   const places = new Map(
-    Object.entries(found.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, ShareLocation] => {
+    Object.entries(walletConfig.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, ShareLocation] => {
       const clusterId = clusters[cluster]?.['cluster-id'];
       return [node, { choice: { cluster }, mount, ...omitUndefined({ namespace, clusterId, auth }) }];
     }),
   );
   const tlsRoots = new Map(
-    Object.entries(found.nodes).flatMap(([node, { 'tls-root': root }]) => (root === undefined ? [] : [[node, root]])),
+    Object.entries(walletConfig.nodes).flatMap(([node, { 'tls-root': root }]) =>
+      root === undefined ? [] : [[node, root]],
+    ),
   );
   const { buildWalletFromConfig } = await import('../shares/wallet-from-config.ts');
-  return { wallet: buildWalletFromConfig(name, found), places, tlsRoots, config: found, sharedBy };
+  return { wallet: buildWalletFromConfig(name, walletConfig), places, tlsRoots, config: walletConfig, sharedBy };
 }
 
 export function resolveMpcNodeHomeFolder(context: CommandContext, home: string | undefined): string {
@@ -112,16 +114,16 @@ export function resolveMpcNodeHomeFolder(context: CommandContext, home: string |
  * @throws QuorateError `usage` (no such node).
  */
 export function getShareLocation({ wallet, places }: WalletWithConfig, node: string): ShareLocation {
-  const place = places.get(node);
-  if (place !== undefined) return place;
+  const location = places.get(node);
+  if (location !== undefined) return location;
   throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
     hint: `Nodes of this wallet: ${[...wallet.nodes.keys()].join(', ')}.`,
   });
 }
 
 /** @throws QuorateError `cluster-mismatch` if an ID is pinned and the cluster has a different one. */
-export function assertNodeClusterId(node: string, pinned: string | undefined, id: string | undefined): void {
-  if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
+export function assertNodeClusterId(node: string, pinnedClusterId: string | undefined, id: string | undefined): void {
+  if (pinnedClusterId === undefined || id?.toLowerCase() === pinnedClusterId.toLowerCase()) return;
   throw new QuorateError(
     'cluster-mismatch',
     `the id of ${node}'s cluster does not match the cluster-id in quorate.yaml`,
@@ -164,7 +166,7 @@ export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
  */
 export async function openNodeKeys(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   { reading = false } = {},
 ): Promise<OpenedNodeKeys> {
@@ -172,19 +174,24 @@ export async function openNodeKeys(
   const home = resolveMpcNodeHomeFolder(context, values.home);
   const { openNodeKeyFiles, openNodeStateFile } = await import('../shares/node-key-files.ts');
   const token = await readNodeHsmToken(home);
-  const held =
+  const hsmSession =
     token === undefined ? undefined : await openNodeHsmSession(context, token, values).catch(withLostTokenHint);
   const keys =
-    held === undefined
-      ? await openNodeKeyFiles(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
-      : await (await import('../shares/hsm-keys.ts')).openHsmNodeKeys(held.session, known.wallet.name);
-  const opened = { name, state: openNodeStateFile(home, known.wallet.name), keys, close: () => held?.close() };
+    hsmSession === undefined
+      ? await openNodeKeyFiles(home, loadedWallet.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
+      : await (await import('../shares/hsm-keys.ts')).openHsmNodeKeys(hsmSession.session, loadedWallet.wallet.name);
+  const opened = {
+    name,
+    state: openNodeStateFile(home, loadedWallet.wallet.name),
+    keys,
+    close: () => hsmSession?.close(),
+  };
   const { key } = keys.signer;
-  const absent = keys.signer.absent ?? findSigningKeyMismatch(known.wallet, name, key, home);
-  if (absent === undefined) return opened;
-  const isOtherNode = [...known.wallet.nodes.values()].includes(key);
-  if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
-  return { ...opened, keys: { ...keys, signer: createMissingKeySigner(absent) } };
+  const signerError = keys.signer.absent ?? findSigningKeyMismatch(loadedWallet.wallet, name, key, home);
+  if (signerError === undefined) return opened;
+  const isOtherNode = [...loadedWallet.wallet.nodes.values()].includes(key);
+  if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw signerError;
+  return { ...opened, keys: { ...keys, signer: createMissingKeySigner(signerError) } };
 }
 
 function withLostTokenHint(error: unknown): never {
@@ -216,29 +223,31 @@ function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home:
  */
 export async function connectToNodeKvStore(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   { name, state, keys }: OpenedNodeKeys,
 ): Promise<MpcNode> {
-  for (const line of formatSharedClusterWarnings(known.sharedBy())) context.output.warn(line);
-  const { choice, mount, namespace, auth, clusterId: pinned } = getShareLocation(known, name);
-  const where = namespace === undefined ? choice : { ...choice, homeNamespace: namespace };
+  for (const line of formatSharedClusterWarnings(loadedWallet.sharedBy())) context.output.warn(line);
+  const { choice, mount, namespace, auth, clusterId: pinnedClusterId } = getShareLocation(loadedWallet, name);
+  const clusterSelection = namespace === undefined ? choice : { ...choice, homeNamespace: namespace };
   // Load the module while the connection is being established, so that neither waits for the other.
-  const loading = new Promise((resolve) => setImmediate(resolve)).then(() => import('../shares/kv-store.ts'));
-  const { session } = await logInToCluster(context, where, { unchecked: true, ...omitUndefined({ auth }) }).catch(
-    async (error: unknown) => {
-      // A different cluster also denies the login. Report that, so that no operator issues new credentials for it.
-      if (pinned !== undefined && isQuorateError(error, 'denied')) {
-        const { peers } = await context.cluster(where);
-        const asked = peers.map((peer) => peer.sealStatus({ signal: context.signal }).catch(() => undefined));
-        const id = (await Promise.all(asked)).find((status) => status?.clusterId !== undefined)?.clusterId;
-        if (id !== undefined) assertNodeClusterId(name, pinned, id);
-      }
-      throw error;
-    },
-  );
-  if (pinned !== undefined) assertNodeClusterId(name, pinned, await fetchSessionClusterId(context, session));
-  const { createKvShareStore } = await loading;
-  return { name, state, keys, store: createKvShareStore(session, mount, known.wallet, context.signal) };
+  const kvStoreModule = new Promise((resolve) => setImmediate(resolve)).then(() => import('../shares/kv-store.ts'));
+  const { session } = await logInToCluster(context, clusterSelection, {
+    unchecked: true,
+    ...omitUndefined({ auth }),
+  }).catch(async (error: unknown) => {
+    // A different cluster also denies the login. Report that, so that no operator issues new credentials for it.
+    if (pinnedClusterId !== undefined && isQuorateError(error, 'denied')) {
+      const { peers } = await context.cluster(clusterSelection);
+      const statusRequests = peers.map((peer) => peer.sealStatus({ signal: context.signal }).catch(() => undefined));
+      const id = (await Promise.all(statusRequests)).find((status) => status?.clusterId !== undefined)?.clusterId;
+      if (id !== undefined) assertNodeClusterId(name, pinnedClusterId, id);
+    }
+    throw error;
+  });
+  if (pinnedClusterId !== undefined)
+    assertNodeClusterId(name, pinnedClusterId, await fetchSessionClusterId(context, session));
+  const { createKvShareStore } = await kvStoreModule;
+  return { name, state, keys, store: createKvShareStore(session, mount, loadedWallet.wallet, context.signal) };
 }
 
 type Clusters = Readonly<Record<string, ClusterConfig>>;
@@ -248,26 +257,28 @@ export type SameClusterNodeGroups = readonly (readonly string[])[];
 
 /**
  * Returns the groups of nodes that share a cluster. Clusters with a common address or ID are the same, whatever their
- * names in quorate.yaml. `live` adds the IDs that the clusters report, by node.
+ * names in quorate.yaml. `reportedIds` adds the IDs that the clusters report, by node.
  */
 function findSharedClusters(
   { nodes }: WalletConfig,
   clusters: Clusters,
-  live: ReadonlyMap<string, string> = new Map(),
+  reportedIds: ReadonlyMap<string, string> = new Map(),
 ): SameClusterNodeGroups {
   const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
   for (const [node, { cluster }] of Object.entries(nodes)) {
-    const described = clusters[cluster];
+    const clusterConfig = clusters[cluster];
     const marks = new Set([
-      ...(described?.peers ?? []).map(({ address }) => address.replace(/\/+$/, '').toLowerCase()),
-      ...[described?.['cluster-id'], live.get(node)].filter((id) => id !== undefined).map((id) => id.toLowerCase()),
+      ...(clusterConfig?.peers ?? []).map(({ address }) => address.replace(/\/+$/, '').toLowerCase()),
+      ...[clusterConfig?.['cluster-id'], reportedIds.get(node)]
+        .filter((id) => id !== undefined)
+        .map((id) => id.toLowerCase()),
     ]);
-    const [first, ...others] = groups.filter((known) => [...marks].some((mark) => known.marks.has(mark)));
+    const [first, ...others] = groups.filter((group) => [...marks].some((identifier) => group.marks.has(identifier)));
     if (first === undefined) groups.push({ marks, members: [node] });
     else {
       for (const one of [...others, { marks, members: [node] }]) {
         first.members.push(...one.members);
-        for (const mark of one.marks) first.marks.add(mark);
+        for (const identifier of one.marks) first.marks.add(identifier);
       }
       for (const one of others) groups.splice(groups.indexOf(one), 1);
     }
@@ -276,30 +287,33 @@ function findSharedClusters(
 }
 
 /** @throws QuorateError `policy` if nodes share a cluster, unless `accepted`. */
-function assertSeparateClusters(wallet: string, shared: SameClusterNodeGroups, accepted: boolean): void {
-  const [one] = shared;
-  if (one === undefined || accepted) return;
-  throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
+function assertSeparateClusters(wallet: string, sharedClusters: SameClusterNodeGroups, accepted: boolean): void {
+  const [group] = sharedClusters;
+  if (group === undefined || accepted) return;
+  throw new QuorateError('policy', `${group.join(' and ')} of ${wallet} store their shares on the same cluster`, {
     hint: "Give each MPC node its own cluster: a root token on a shared cluster can read both nodes' KV stores. To accept that risk, set accept-shared-root: true.",
   });
 }
 
 /** @throws QuorateError `policy` if two nodes have the same KV path, where they would overwrite each other. */
 function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
-  const places = new Map<string, string>();
+  const nodeByLocation = new Map<string, string>();
   for (const [node, { cluster, namespace, mount }] of Object.entries(nodes)) {
-    const inside = [clusters[cluster]?.namespace, namespace].filter((one) => one !== undefined).at(-1) ?? '';
-    const place = JSON.stringify([clusters[cluster]?.peers[0]?.address ?? cluster, inside, mount]);
-    const other = places.get(place);
-    if (other !== undefined) {
-      throw new QuorateError('policy', `${other} and ${node} of ${wallet} store their shares at the same KV path`, {
+    const effectiveNamespace =
+      [clusters[cluster]?.namespace, namespace].filter((one) => one !== undefined).at(-1) ?? '';
+    const locationKey = JSON.stringify([clusters[cluster]?.peers[0]?.address ?? cluster, effectiveNamespace, mount]);
+    const otherNode = nodeByLocation.get(locationKey);
+    if (otherNode !== undefined) {
+      throw new QuorateError('policy', `${otherNode} and ${node} of ${wallet} store their shares at the same KV path`, {
         hint: 'Give each MPC node its own mount or namespace, or ideally its own cluster.',
       });
     }
-    places.set(place, node);
+    nodeByLocation.set(locationKey, node);
   }
 }
 
-export function formatSharedClusterWarnings(shared: SameClusterNodeGroups): string[] {
-  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their KV stores`);
+export function formatSharedClusterWarnings(sharedClusters: SameClusterNodeGroups): string[] {
+  return sharedClusters.map(
+    (nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their KV stores`,
+  );
 }

@@ -39,10 +39,10 @@ const MAX_KV_VERSIONS = 32;
 export function buildMpcNodeVaultResources(
   wallet: string,
   node: string,
-  described: SetupNode,
+  nodeConfig: SetupNode,
   certificate?: string,
 ): readonly VaultResource[] {
-  const { mount } = described;
+  const { mount } = nodeConfig;
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
     createVaultResource(`${mount}/config`, {
@@ -54,7 +54,7 @@ export function buildMpcNodeVaultResources(
     createVaultResource(getAclPolicyPath(getOperatorPolicyName(wallet, node)), {
       policy: renderOperatorPolicy(mount, wallet),
     }),
-    ...buildRoleResources(wallet, node, described, certificate),
+    ...buildRoleResources(wallet, node, nodeConfig, certificate),
   ];
 }
 
@@ -62,10 +62,10 @@ export function buildMpcNodeVaultResources(
 export function getManagedMpcNodeAuthRole(
   wallet: string,
   node: string,
-  { role: given, auth }: SetupNode,
+  { role: roleConfig, auth }: SetupNode,
 ): { readonly role: MpcNodeAuthRoleConfig; readonly mount: string; readonly path: string } | undefined {
   const role: MpcNodeAuthRoleConfig | undefined =
-    given ??
+    roleConfig ??
     (auth?.method === 'approle'
       ? { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 1, 'secret-id-ttl': '24h' }
       : undefined);
@@ -90,13 +90,13 @@ export function matchesSetupRoleSettings(role: ResponseFields): boolean {
 function buildRoleResources(
   wallet: string,
   node: string,
-  described: SetupNode,
+  nodeConfig: SetupNode,
   certificate: string | undefined,
 ): readonly VaultResource[] {
-  const managed = getManagedMpcNodeAuthRole(wallet, node, described);
-  if (managed === undefined) return [];
-  const { role, mount, path } = managed;
-  const { auth, network } = described;
+  const managedRole = getManagedMpcNodeAuthRole(wallet, node, nodeConfig);
+  if (managedRole === undefined) return [];
+  const { role, mount, path } = managedRole;
+  const { auth, network } = nodeConfig;
   if (auth !== undefined && auth.method !== role.method) {
     throw new QuorateError(
       'policy',

@@ -24,7 +24,7 @@ import {
 type NodeConfig = WalletConfig['nodes'][string];
 
 /** A node, and an administrator's session in the node's namespace. */
-export interface MpcNodeVaultAdminSession {
+export interface NodeAdminSession {
   readonly node: string;
   readonly config: NodeConfig;
   readonly session: PeerSession;
@@ -35,7 +35,7 @@ export interface MpcNodeVaultAdminSession {
 interface Namespace {
   readonly mounts: AuthMounts;
   /** The selected nodes that are in this namespace. */
-  readonly nodes: readonly [MpcNodeVaultAdminSession, ...MpcNodeVaultAdminSession[]];
+  readonly nodes: readonly [NodeAdminSession, ...NodeAdminSession[]];
   /** The names of the nodes that are known to be in another namespace or cluster. */
   readonly elsewhere: readonly string[];
 }
@@ -55,7 +55,7 @@ const ROLE_METHODS = ['approle', 'cert', 'jwt', 'kubernetes'] as const;
  * and the environment can name one namespace in several ways.
  */
 export function groupNodesByNamespace(
-  nodes: readonly (MpcNodeVaultAdminSession & { readonly mounts: AuthMounts })[],
+  nodes: readonly (NodeAdminSession & { readonly mounts: AuthMounts })[],
 ): Namespace[] {
   const groups = Map.groupBy(nodes, ({ clusterId, mounts }) =>
     JSON.stringify([clusterId, mounts['token/']?.['accessor']]),
@@ -95,10 +95,10 @@ export async function findObsoleteNodeResources(
     for (const role of roles.filter((one) => grantsPolicy(one, name))) {
       const isFromSetup = isGenerated && matchesSetupRoleSettings(role.settings);
       // After a rename, a node's manually created role still grants the policy with the old name.
-      const users = owner === undefined ? nodes : [owner];
-      if (users.some(({ config }) => logsInWith(config, role.path))) {
+      const candidateNodes = owner === undefined ? nodes : [owner];
+      if (candidateNodes.some(({ config }) => logsInWith(config, role.path))) {
         isInUse = true;
-      } else if (users.some(({ config }) => hasUnknownLogin(config))) {
+      } else if (candidateNodes.some(({ config }) => hasUnknownLogin(config))) {
         isInUse = true;
         if (isFromSetup)
           warn(
@@ -129,7 +129,7 @@ export async function findObsoleteNodeResources(
 interface WalletPolicy {
   readonly name: string;
   /** The node whose policy this is; undefined if the node is no longer in this namespace. */
-  readonly owner: MpcNodeVaultAdminSession | undefined;
+  readonly owner: NodeAdminSession | undefined;
   /** False for an obsolete policy that the setup did not write, and for another wallet's policy of the same name. */
   readonly isGenerated: boolean;
 }
@@ -142,7 +142,7 @@ async function readWalletPolicies(
   signal: AbortSignal,
 ): Promise<WalletPolicy[]> {
   const { session } = nodes[0];
-  const described = new Set(
+  const configuredPolicies = new Set(
     Object.entries(wallets).flatMap(([name, config]) =>
       Object.keys(config.nodes)
         .filter((node) => name !== wallet || !elsewhere.includes(node))
@@ -150,7 +150,7 @@ async function readWalletPolicies(
     ),
   );
   const obsolete = (await session.list(listPath('listAclPolicies'), { signal })).filter(
-    (name) => name.startsWith(getWalletPolicyPrefix(wallet)) && !described.has(name),
+    (name) => name.startsWith(getWalletPolicyPrefix(wallet)) && !configuredPolicies.has(name),
   );
   const candidates = [
     ...nodes.map((owner) => ({ name: getNodePolicyName(wallet, owner.node), owner })),
@@ -160,13 +160,16 @@ async function readWalletPolicies(
     candidates,
     MAX_CONCURRENT_READS,
     async ({ name, owner }): Promise<WalletPolicy[]> => {
-      const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
-      const found = identifyWalletPolicy(String(live?.['policy']));
-      if (owner === undefined) return found?.wallet === wallet ? [{ name, owner, isGenerated: found.isGenerated }] : [];
+      const response = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
+      const identified = identifyWalletPolicy(String(response?.['policy']));
+      if (owner === undefined)
+        return identified?.wallet === wallet ? [{ name, owner, isGenerated: identified.isGenerated }] : [];
       // A wallet of another quorate.yaml can have a policy of the same name; the roles that grant it are that wallet's.
-      const isOfOtherWallet =
-        found?.isGenerated === true && found.wallet !== wallet && name.startsWith(getWalletPolicyPrefix(found.wallet));
-      return [{ name, owner, isGenerated: !isOfOtherWallet }];
+      const belongsToOtherWallet =
+        identified?.isGenerated === true &&
+        identified.wallet !== wallet &&
+        name.startsWith(getWalletPolicyPrefix(identified.wallet));
+      return [{ name, owner, isGenerated: !belongsToOtherWallet }];
     },
   );
   return policies.flat();
@@ -176,13 +179,13 @@ async function readWalletPolicies(
  * Collects the roles that the setup of any wallet manages in the namespace. Each wallet's setup compares its own roles, so
  * the search skips them all: its number of requests does not grow with the number of wallets.
  */
-function managedRolePaths(wallets: Config['wallets'], nodes: readonly MpcNodeVaultAdminSession[]): Set<string> {
-  const isHere = ({ cluster, namespace }: NodeConfig): boolean =>
+function managedRolePaths(wallets: Config['wallets'], nodes: readonly NodeAdminSession[]): Set<string> {
+  const isInNamespace = ({ cluster, namespace }: NodeConfig): boolean =>
     nodes.some(({ config }) => config.cluster === cluster && config.namespace === namespace);
   return new Set(
     Object.entries(wallets).flatMap(([wallet, config]) =>
-      Object.entries(config.nodes).flatMap(([node, one]) =>
-        isHere(one) ? (getManagedMpcNodeAuthRole(wallet, node, one)?.path ?? []) : [],
+      Object.entries(config.nodes).flatMap(([node, nodeConfig]) =>
+        isInNamespace(nodeConfig) ? (getManagedMpcNodeAuthRole(wallet, node, nodeConfig)?.path ?? []) : [],
       ),
     ),
   );
@@ -197,9 +200,9 @@ function grantsPolicy({ settings }: AuthRole, policy: string): boolean {
 function logsInWith({ auth, role }: NodeConfig, path: string): boolean {
   if (auth?.method !== 'cert' && auth?.method !== 'jwt' && auth?.method !== 'kubernetes') return false;
   // The servers store role names in lower case.
-  const named = getAuthRolePath({ method: auth.method, mount: auth.mount, name: auth.role?.toLowerCase() ?? '' });
+  const rolePath = getAuthRolePath({ method: auth.method, mount: auth.mount, name: auth.role?.toLowerCase() ?? '' });
   // A certificate login without a role name tries every role of the mount.
-  return auth.role === undefined ? role === undefined && path.startsWith(named) : path === named;
+  return auth.role === undefined ? role === undefined && path.startsWith(rolePath) : path === rolePath;
 }
 
 /** Checks whether the node can use any role: its login is given on its command line, or an agent provides its token. */

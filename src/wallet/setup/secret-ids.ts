@@ -9,7 +9,7 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
-import type { MpcNodeVaultAdminSession } from './obsolete-resources.ts';
+import type { NodeAdminSession } from './obsolete-resources.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {
@@ -28,14 +28,14 @@ export interface SecretIdFile {
 export async function planSecretIdFiles(
   wallet: string,
   { nodes }: WalletConfig,
-  selected: readonly MpcNodeVaultAdminSession[],
+  selected: readonly NodeAdminSession[],
   folder: string,
 ): Promise<SecretIdFile[]> {
   const appRoles = Object.entries(nodes).flatMap(([node, config]) => {
-    const managed = getManagedMpcNodeAuthRole(wallet, node, config);
-    if (managed?.role.method !== 'approle') return [];
-    const configured = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
-    return [{ node, rolePath: managed.path, name: basename(configured ?? `${node}.secret-id`) }];
+    const managedRole = getManagedMpcNodeAuthRole(wallet, node, config);
+    if (managedRole?.role.method !== 'approle') return [];
+    const configuredFile = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
+    return [{ node, rolePath: managedRole.path, name: basename(configuredFile ?? `${node}.secret-id`) }];
   });
   const files: SecretIdFile[] = [];
   for (const { node, rolePath, name } of appRoles) {
@@ -75,8 +75,8 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
     await writeNewFileWithCallback(file, async (handle) => {
       // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
       const data = (await session.write(`${rolePath}/secret-id`, {})) as ResponseFields | null;
-      const { secret_id: secretId, secret_id_accessor: issued } = data ?? {};
-      if (typeof issued === 'string') accessor = issued;
+      const { secret_id: secretId, secret_id_accessor: issuedAccessor } = data ?? {};
+      if (typeof issuedAccessor === 'string') accessor = issuedAccessor;
       if (typeof secretId !== 'string') {
         throw new QuorateError('server-response', `the response to POST ${rolePath}/secret-id contains no secret id`);
       }

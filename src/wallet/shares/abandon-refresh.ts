@@ -36,17 +36,17 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
   return node.state.exclusively(async () => {
     const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    const isAwaited = current?.epoch === epoch && !current.acknowledged.has(node.name);
-    if (!isAwaited || (await findShareLossError(wallet, node, current)) === undefined) {
+    const lacksAcknowledgement = current?.epoch === epoch && !current.acknowledged.has(node.name);
+    if (!lacksAcknowledgement || (await findShareLossError(wallet, node, current)) === undefined) {
       await abandonShareRefresh(wallet, node, view, epoch);
       return 'epoch';
     }
     if (current.acknowledged.size < wallet.threshold) {
-      const needed = `${wallet.threshold} nodes have reported that they can read theirs`;
+      const condition = `${wallet.threshold} nodes have reported that they can read theirs`;
       throw shareRefreshConflictError(
         wallet,
         epoch,
-        `this MPC node can only continue without its lost key share once ${needed}`,
+        `this MPC node can only continue without its lost key share once ${condition}`,
       );
     }
     await saveCommittedEpoch(wallet, node, current);
@@ -65,12 +65,12 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
 export async function abandonShareRefresh(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   epoch: number,
 ): Promise<void> {
   const state = await requireNodeState(node);
   const signed = getLastSignedEpoch(state);
-  if (epoch <= state.committed || epoch === signed || view.epochs.get(epoch)?.votes.has(node.name) === true) {
+  if (epoch <= state.committed || epoch === signed || walletState.epochs.get(epoch)?.votes.has(node.name) === true) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
@@ -78,12 +78,12 @@ export async function abandonShareRefresh(
     );
   }
   if (signed > epoch) throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
-  const open = findPendingSignedEpoch(node.name, state, view);
-  if (open !== undefined)
+  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
+  if (pendingEpoch !== undefined)
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `this node has approved the share refresh to epoch ${open}, which is unfinished`,
+      `this node has approved the share refresh to epoch ${pendingEpoch}, which is unfinished`,
     );
   // The decision for a later epoch already keeps the node from signing this one.
   if ((state.decided?.epoch ?? 0) <= epoch) {
@@ -97,9 +97,9 @@ export async function abandonShareRefresh(
   await destroyShareVersion(node, epoch);
 }
 
-/** Reports whether a node at epoch `committed` can no longer commit `one`, even if it has already signed it. */
-export function isRefreshBlockedForNode(one: ShareEpochState, node: string, committed: number): boolean {
-  return hasRefreshFailed(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
+/** Reports whether a node at epoch `committed` can no longer commit `epochState`, even if it has already signed it. */
+export function isRefreshBlockedForNode(epochState: ShareEpochState, node: string, committed: number): boolean {
+  return hasRefreshFailed(epochState) || (epochState.staged.get(node)?.header.previous ?? committed) !== committed;
 }
 
 /**
@@ -112,30 +112,31 @@ export async function discardFailedShareRefreshes(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
 ): Promise<number | undefined> {
-  const current = view.epochs.get(view.committed);
+  const current = walletState.epochs.get(walletState.committed);
   const previous = current?.previous ?? 0;
   const signed = getLastSignedEpoch(state);
-  const open = findPendingSignedEpoch(node.name, state, view);
+  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
   for (const epoch of await listStoredShareVersions(node)) {
-    if (epoch === view.committed || epoch <= previous) continue;
-    const known = view.epochs.get(epoch);
-    if (epoch < view.committed) {
+    if (epoch === walletState.committed || epoch <= previous) continue;
+    const epochState = walletState.epochs.get(epoch);
+    if (epoch < walletState.committed) {
       await destroyShareVersion(node, epoch);
       continue;
     }
-    if (known?.votes.has(node.name) === true || epoch === signed) continue;
-    if (known?.abandoned.has(node.name) === true) {
+    if (epochState?.votes.has(node.name) === true || epoch === signed) continue;
+    if (epochState?.abandoned.has(node.name) === true) {
       await destroyShareVersion(node, epoch);
       continue;
     }
-    const isDead =
+    const cannotCommit =
       epoch <= (state.decided?.epoch ?? 0) ||
-      (known !== undefined &&
-        (isRefreshBlockedForNode(known, node.name, view.committed) || isRestagedLater(known, node.name, view)));
-    if (!isDead || signed > epoch || open !== undefined) continue;
-    await abandonShareRefresh(wallet, node, view, epoch);
+      (epochState !== undefined &&
+        (isRefreshBlockedForNode(epochState, node.name, walletState.committed) ||
+          isRestagedLater(epochState, node.name, walletState)));
+    if (!cannotCommit || signed > epoch || pendingEpoch !== undefined) continue;
+    await abandonShareRefresh(wallet, node, walletState, epoch);
     return epoch;
   }
   return undefined;
@@ -144,20 +145,20 @@ export async function discardFailedShareRefreshes(
 /** Reports whether the node has staged the share of this run again, under a later epoch. */
 function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
-  if (header === undefined || !hasRunIdentity(header)) return false;
+  if (header === undefined || !identifiesMpcRun(header)) return false;
   return [...epochs.values()].some((later) => {
-    const again = later.staged.get(node)?.header;
+    const laterHeader = later.staged.get(node)?.header;
     return (
       later.epoch > epoch &&
-      again !== undefined &&
+      laterHeader !== undefined &&
       !hasRefreshFailed(later) &&
-      serialiseCommonShareFields(again) === serialiseCommonShareFields(header)
+      serialiseCommonShareFields(laterHeader) === serialiseCommonShareFields(header)
     );
   });
 }
 
 /** Reports whether a header identifies its MPC protocol run. If not, the shares of two runs are indistinguishable. */
-export function hasRunIdentity({ run, from, scheme }: ShareHeader): boolean {
+export function identifiesMpcRun({ run, from, scheme }: ShareHeader): boolean {
   return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 
@@ -165,9 +166,9 @@ export function hasRunIdentity({ run, from, scheme }: ShareHeader): boolean {
 export function findPendingSignedEpoch(
   node: string,
   { committed, decided }: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
 ): number | undefined {
   if (decided === undefined || decided.decision === 'abandoned' || decided.epoch <= committed) return undefined;
-  const known = view.epochs.get(decided.epoch);
-  return known !== undefined && isRefreshBlockedForNode(known, node, committed) ? undefined : decided.epoch;
+  const epochState = walletState.epochs.get(decided.epoch);
+  return epochState !== undefined && isRefreshBlockedForNode(epochState, node, committed) ? undefined : decided.epoch;
 }

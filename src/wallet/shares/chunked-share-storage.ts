@@ -52,10 +52,10 @@ export class LargeShareStore {
       text: serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }),
       parts,
     };
-    await mapConcurrent([...listPartNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
-      const entry = { part: ciphertext.slice(number * PART_CHARACTERS, (number + 1) * PART_CHARACTERS) };
+    await mapConcurrent([...listPartNames(stored).entries()], CONCURRENT_PARTS, ([index, name]) => {
+      const entry = { part: ciphertext.slice(index * PART_CHARACTERS, (index + 1) * PART_CHARACTERS) };
       const change = (data: unknown): object | undefined => (readPart(data) === entry.part ? undefined : entry);
-      return updateKvV2Entry(this.#session, this.#place(name), change, this.#signal);
+      return updateKvV2Entry(this.#session, this.#getPartLocation(name), change, this.#signal);
     });
     return stored;
   }
@@ -64,7 +64,7 @@ export class LargeShareStore {
   async read(stored: StoredShareEnvelope): Promise<SignedNodeStatement | undefined> {
     if (stored.parts === undefined) return stored;
     const parts = await mapConcurrent(listPartNames(stored), CONCURRENT_PARTS, async (name) =>
-      readPart((await readKvV2Entry(this.#session, this.#place(name), this.#signal)).data),
+      readPart((await readKvV2Entry(this.#session, this.#getPartLocation(name), this.#signal)).data),
     );
     if (parts.includes(undefined)) return undefined;
     const text = JSON.stringify({
@@ -74,27 +74,27 @@ export class LargeShareStore {
     return { node: stored.node, text, signature: stored.signature };
   }
 
-  /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, including those of interrupted writes. */
-  async deleteUnused(epoch: number, kept: readonly StoredShareEnvelope[]): Promise<void> {
+  /** Deletes the parts of epochs up to `epoch` that no item of `keptEnvelopes` needs, including those of interrupted writes. */
+  async deleteUnused(epoch: number, keptEnvelopes: readonly StoredShareEnvelope[]): Promise<void> {
     const folder = `${this.#mount}/metadata/${this.#wallet}/parts`;
-    const needed = new Set(kept.flatMap(listPartNames));
+    const neededParts = new Set(keptEnvelopes.flatMap(listPartNames));
     const options = { signal: this.#signal };
     try {
       const unused = (await this.#session.list(`${folder}/`, options)).filter(
-        (name) => /^\d+-[0-9a-f]+-\d+$/.test(name) && Number.parseInt(name, 10) <= epoch && !needed.has(name),
+        (name) => /^\d+-[0-9a-f]+-\d+$/.test(name) && Number.parseInt(name, 10) <= epoch && !neededParts.has(name),
       );
       await mapConcurrent(unused, CONCURRENT_PARTS, (name) => this.#session.delete(`${folder}/${name}`, options));
     } catch (error) {
       if (!isQuorateError(error, 'denied')) throw error;
-      throw new QuorateError('denied', error.message, { hint: this.#hint() });
+      throw new QuorateError('denied', error.message, { hint: this.#getPolicyHint() });
     }
   }
 
-  #place(name: string): KvV2Location {
-    return { mount: this.#mount, path: `${this.#wallet}/parts/${name}`, hint: this.#hint() };
+  #getPartLocation(name: string): KvV2Location {
+    return { mount: this.#mount, path: `${this.#wallet}/parts/${name}`, hint: this.#getPolicyHint() };
   }
 
-  #hint(): string {
+  #getPolicyHint(): string {
     return `Large key shares are stored in parts, which the node's policy must allow: run quorate shares setup ${this.#wallet}.`;
   }
 }
@@ -105,7 +105,7 @@ export class LargeShareStore {
 function listPartNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
   if (parts === 0) return [];
   const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${sha256OfText(text).slice(0, 16)}`;
-  return Array.from({ length: parts }, (_, number) => `${prefix}-${number + 1}`);
+  return Array.from({ length: parts }, (_, index) => `${prefix}-${index + 1}`);
 }
 
 function readPart(data: unknown): string | undefined {

@@ -6,7 +6,7 @@ import {
   listNodesKeepingPreviousShare,
   listNodesWithLostShare,
   listNodesWithoutBackup,
-  publishNewSharesConfirmed,
+  publishEpochConfirmation,
   listUnconfirmedNodes,
 } from './share-retirement-checks.ts';
 import { sha256OfText, type ShareHeader } from './envelope.ts';
@@ -48,7 +48,7 @@ export type TestSignatureOrManualConfirmation =
 export function confirmEpoch(
   wallet: Wallet,
   node: MpcNode,
-  offered: TestSignatureOrManualConfirmation,
+  confirmation: TestSignatureOrManualConfirmation,
   epoch?: number,
 ): Promise<{ readonly epoch: number; readonly evidence: ShareValidityEvidence }> {
   return node.state.exclusively(async () => {
@@ -60,19 +60,20 @@ export function confirmEpoch(
         `cannot confirm this key share epoch, because the current one is epoch ${current.epoch}`,
       );
     }
-    const evidence = 'type' in offered ? offered : await checkSignature(wallet, node, current, offered.signature);
-    const missing = listNodesWithoutBackup(wallet, current);
-    if (missing.length > 0) {
+    const evidence =
+      'type' in confirmation ? confirmation : await checkSignature(wallet, node, current, confirmation.signature);
+    const nodesWithoutBackup = listNodesWithoutBackup(wallet, current);
+    if (nodesWithoutBackup.length > 0) {
       throw new QuorateError(
         'backup-missing',
-        `no backup of key share epoch ${current.epoch} has been reported by ${missing.join(', ')} yet`,
+        `no backup of key share epoch ${current.epoch} has been reported by ${nodesWithoutBackup.join(', ')} yet`,
         {
-          hint: `Run quorate shares backup on ${missing.join(', ')}, and quorate shares refresh as an operator. Then run quorate shares confirm again.`,
+          hint: `Run quorate shares backup on ${nodesWithoutBackup.join(', ')}, and quorate shares refresh as an operator. Then run quorate shares confirm again.`,
         },
       );
     }
     await readVerifiedShareHeader(wallet, node, current);
-    await publishNewSharesConfirmed(wallet, node, current, evidence);
+    await publishEpochConfirmation(wallet, node, current, evidence);
     return { epoch: current.epoch, evidence };
   });
 }
@@ -84,15 +85,15 @@ export function confirmEpoch(
 export async function confirmEpochAutomatically(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
 ): Promise<boolean> {
-  if (!listUnconfirmedNodes(wallet, view, current).includes(node.name)) return false;
+  if (!listUnconfirmedNodes(wallet, walletState, current).includes(node.name)) return false;
   if (listNodesWithoutBackup(wallet, current).length > 0) return false;
   const type = await verifyStoredShare(wallet, node, current);
   if (type === undefined) return false;
   await readVerifiedShareHeader(wallet, node, current);
-  await publishNewSharesConfirmed(wallet, node, current, { type });
+  await publishEpochConfirmation(wallet, node, current, { type });
   return true;
 }
 
@@ -165,12 +166,14 @@ async function findWalletKey(
   { epoch, commitment: [key] }: ShareHeader,
 ): Promise<string> {
   if (wallet.publicKey !== undefined) return wallet.publicKey;
-  const older = (await node.store.headers()).filter((one) => one.epoch < epoch);
-  const other = older.find(({ commitment: [own = ''] }) => !isSamePublicKey(own, key ?? ''));
-  if (key !== undefined && other === undefined) return key;
+  const olderHeaders = (await node.store.headers()).filter((one) => one.epoch < epoch);
+  const mismatchedHeader = olderHeaders.find(
+    ({ commitment: [olderKey = ''] }) => !isSamePublicKey(olderKey, key ?? ''),
+  );
+  if (key !== undefined && mismatchedHeader === undefined) return key;
   throw new QuorateError(
     'commitment-mismatch',
-    `the public key of ${wallet.name} is unknown: the stored shares of key share epoch ${other?.epoch ?? epoch} name no public key, or a different one`,
+    `the public key of ${wallet.name} is unknown: the stored shares of key share epoch ${mismatchedHeader?.epoch ?? epoch} name no public key, or a different one`,
     { hint: "In quorate.yaml, set the wallet's public-key: 'HEX' to the public key that owns the funds." },
   );
 }
@@ -186,20 +189,25 @@ export async function publishBackupReport(node: MpcNode, report: BackupReport): 
 export async function retireEarlierEpochs(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
 ): Promise<boolean> {
   const { previous } = current;
-  if (previous === 0 || isRevertInProgress(view) || listNodesWithLostShare(wallet, current).length > 0) return false;
-  if (listUnconfirmedNodes(wallet, view, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0)
+  if (previous === 0 || isRevertInProgress(walletState) || listNodesWithLostShare(wallet, current).length > 0)
+    return false;
+  if (
+    listUnconfirmedNodes(wallet, walletState, current).length > 0 ||
+    listNodesWithoutBackup(wallet, current).length > 0
+  )
     return false;
   // A restored disk or store can have brought back an epoch that was retired.
-  const older = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
-  if (older.length === 0 && !listNodesKeepingPreviousShare(wallet, view, current).includes(node.name)) return false;
+  const olderEpochs = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
+  if (olderEpochs.length === 0 && !listNodesKeepingPreviousShare(wallet, walletState, current).includes(node.name))
+    return false;
   // The statements may be stale, so verify the backup and then the share once more.
   if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
-  for (const epoch of older) await destroyShareVersion(node, epoch);
+  for (const epoch of olderEpochs) await destroyShareVersion(node, epoch);
   await publishSignedStatement(
     node,
     'retired',

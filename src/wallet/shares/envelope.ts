@@ -125,15 +125,15 @@ export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader
  * @returns the salt and the share, which the caller wipes.
  * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (hash mismatch).
  */
-export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: HpkeDecryptor): Promise<Uint8Array> {
+export async function decryptSaltedShare(envelope: SignedNodeStatement, decryptor: HpkeDecryptor): Promise<Uint8Array> {
   const { header, key, enc, ciphertext } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
-  if (key !== opener.key) {
+  if (key !== decryptor.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
       hint: `Check that this is the right MPC node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
     });
   }
-  const sealed = { enc: decodeBase64(enc), ciphertext: decodeBase64(ciphertext) };
-  const salted = await opener.open(sealed, INFO, serialiseHeader(header));
+  const encrypted = { enc: decodeBase64(enc), ciphertext: decodeBase64(ciphertext) };
+  const salted = await decryptor.open(encrypted, INFO, serialiseHeader(header));
   try {
     assertShareMatchesHeaderHash(salted, header);
     return salted;

@@ -22,36 +22,36 @@ export function serialiseSharesForNodeProgram(
   tls?: Secret,
 ): Uint8Array {
   const parts: Uint8Array[] = [];
-  const text = (part: string): void => {
+  const appendText = (part: string): void => {
     parts.push(new TextEncoder().encode(part));
   };
-  text(`{"wallet":${JSON.stringify(wallet)},"node":${JSON.stringify(node)},"shares":[`);
+  appendText(`{"wallet":${JSON.stringify(wallet)},"node":${JSON.stringify(node)},"shares":[`);
   for (const [position, { epoch, header, indexes, challenge, share }] of shares.entries()) {
     const { scheme, threshold, index, commitment, run } = header;
-    const described = JSON.stringify({ epoch, scheme, threshold, index, commitment, run, indexes, challenge });
-    text(`${position === 0 ? '' : ','}${described.slice(0, -1)},"share":"`);
+    const metadataJson = JSON.stringify({ epoch, scheme, threshold, index, commitment, run, indexes, challenge });
+    appendText(`${position === 0 ? '' : ','}${metadataJson.slice(0, -1)},"share":"`);
     parts.push(encodeBase64Bytes(share));
-    text('"}');
+    appendText('"}');
   }
-  text(']');
+  appendText(']');
   if (tls !== undefined) {
-    text(',"tls":');
+    appendText(',"tls":');
     parts.push(tls.expose((bytes) => Uint8Array.from(bytes)));
   }
-  text('}\n');
-  const whole = concatBytes(parts);
+  appendText('}\n');
+  const result = concatBytes(parts);
   for (const part of parts) part.fill(0);
-  return whole;
+  return result;
 }
 
 /**
  * Resolves a program's name to its file, searching PATH if the name has no slash.
  * @throws QuorateError `program-missing`, with the exit status of env(1): 127, or 126 if it is not executable.
  */
-export function findMpcProgram(name: string, path: string): string {
-  const candidates = name.includes('/') ? [name] : path.split(delimiter).map((folder) => join(folder, name));
-  const there = candidates.filter((file) => existsSync(file));
-  for (const file of there) {
+export function findMpcProgram(name: string, searchPath: string): string {
+  const candidates = name.includes('/') ? [name] : searchPath.split(delimiter).map((folder) => join(folder, name));
+  const existingFiles = candidates.filter((file) => existsSync(file));
+  for (const file of existingFiles) {
     try {
       accessSync(file, constants.X_OK);
       return file;
@@ -59,10 +59,14 @@ export function findMpcProgram(name: string, path: string): string {
       // Try the next candidate.
     }
   }
-  throw new QuorateError('program-missing', `${name} ${there.length === 0 ? 'does not exist' : 'is not executable'}`, {
-    hint: "Specify the program's full path.",
-    exit: there.length === 0 ? 127 : 126,
-  });
+  throw new QuorateError(
+    'program-missing',
+    `${name} ${existingFiles.length === 0 ? 'does not exist' : 'is not executable'}`,
+    {
+      hint: "Specify the program's full path.",
+      exit: existingFiles.length === 0 ? 127 : 126,
+    },
+  );
 }
 
 /**
@@ -99,7 +103,7 @@ export function execWithShares(
 ): never {
   try {
     const path = join(folder, `quorate-${randomBytes(12).toString('hex')}`);
-    const writing = openSync(
+    const writeDescriptor = openSync(
       path,
       constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW,
       0o600,
@@ -112,8 +116,8 @@ export function execWithShares(
     } finally {
       unlinkSync(path);
     }
-    writeAll(writing, bytes);
-    closeSync(writing);
+    writeAll(writeDescriptor, bytes);
+    closeSync(writeDescriptor);
   } finally {
     bytes.fill(0);
   }
@@ -159,10 +163,11 @@ const BASE64_ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcd
 /** Encodes base64 without an intermediate string, which could not be wiped. */
 export function encodeBase64Bytes(data: Uint8Array): Uint8Array {
   const out = new Uint8Array(4 * Math.ceil(data.length / 3)).fill('='.charCodeAt(0));
-  for (let at = 0, to = 0; at < data.length; at += 3, to += 4) {
-    const left = data.length - at;
-    const bits = ((data[at] ?? 0) << 16) | ((data[at + 1] ?? 0) << 8) | (data[at + 2] ?? 0);
-    for (let k = 0; k <= Math.min(left, 3); k += 1) out[to + k] = BASE64_ALPHABET[(bits >> (18 - 6 * k)) & 63] ?? 0;
+  for (let inputOffset = 0, outputOffset = 0; inputOffset < data.length; inputOffset += 3, outputOffset += 4) {
+    const remaining = data.length - inputOffset;
+    const bits = ((data[inputOffset] ?? 0) << 16) | ((data[inputOffset + 1] ?? 0) << 8) | (data[inputOffset + 2] ?? 0);
+    for (let k = 0; k <= Math.min(remaining, 3); k += 1)
+      out[outputOffset + k] = BASE64_ALPHABET[(bits >> (18 - 6 * k)) & 63] ?? 0;
   }
   return out;
 }

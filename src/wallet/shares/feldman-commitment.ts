@@ -20,11 +20,11 @@ export async function verifyShareCommitment(
   share: Uint8Array,
 ): Promise<CommitmentCheckResult> {
   if (!isVerifiableScheme(header.scheme)) return 'unchecked';
-  const fits =
+  const matches =
     header.scheme === 'feldman-secp256k1'
       ? matchesCommitment((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header, share, 'big')
       : matchesCommitment((await import('@noble/curves/ed25519.js')).ed25519.Point, header, share, 'little');
-  if (!fits) throw commitmentMismatchError('the share does not match the public commitment (Feldman VSS)');
+  if (!matches) throw commitmentMismatchError('the share does not match the public commitment (Feldman VSS)');
   return 'checked';
 }
 
@@ -66,13 +66,13 @@ function matchesCommitment<P extends Point<P>>(
   curve: Curve<P>,
   header: PublicShareData,
   share: Uint8Array,
-  order: 'big' | 'little',
+  byteOrder: 'big' | 'little',
 ): boolean {
   const points = parseCommitmentPoints(curve, header);
-  const scalar = parseScalar(share, order);
+  const scalar = parseScalar(share, byteOrder);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
     throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
-      hint: `The share must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
+      hint: `The share must have 32 bytes, ${byteOrder}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
     });
   }
   return curve.BASE.multiply(scalar).equals(computePublicShare(curve, points, header.index));
@@ -133,10 +133,10 @@ function computePublicShare<P extends Point<P>>(curve: Curve<P>, points: readonl
   );
 }
 
-function parseScalar(share: Uint8Array, order: 'big' | 'little'): bigint | undefined {
+function parseScalar(share: Uint8Array, byteOrder: 'big' | 'little'): bigint | undefined {
   if (share.length !== 32) return undefined;
   const bytes = Uint8Array.from(share); // slice() of a Buffer would be a view, and the caller's share wiped below
-  if (order === 'little') bytes.reverse();
+  if (byteOrder === 'little') bytes.reverse();
   try {
     const scalar = BigInt(`0x${Buffer.from(bytes).toString('hex')}`);
     return scalar === 0n ? undefined : scalar;
@@ -145,8 +145,8 @@ function parseScalar(share: Uint8Array, order: 'big' | 'little'): bigint | undef
   }
 }
 
-function commitmentMismatchError(what: string): QuorateError {
-  return new QuorateError('commitment-mismatch', what, {
+function commitmentMismatchError(message: string): QuorateError {
+  return new QuorateError('commitment-mismatch', message, {
     hint: 'Do not use these shares: the MPC protocol produced inconsistent ones. Run the refresh again on all nodes.',
   });
 }

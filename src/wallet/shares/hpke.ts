@@ -75,10 +75,10 @@ export function createDecryptorFromPem(pem: string): HpkeDecryptor {
   }
   const scheme = getKeyScheme(privateKey);
   const spki = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
-  const head = spki.subarray(0, -RAW_KEY_BYTES[scheme]);
-  return createDecryptor(scheme, spki.subarray(head.length), (enc) => {
+  const spkiPrefix = spki.subarray(0, -RAW_KEY_BYTES[scheme]);
+  return createDecryptor(scheme, spki.subarray(spkiPrefix.length), (enc) => {
     // This line rejects points that are not on the curve, and the next an all-zero secret (RFC 9180, 7.1.4).
-    const publicKey = createPublicKey({ key: Buffer.concat([head, enc]), format: 'der', type: 'spki' });
+    const publicKey = createPublicKey({ key: Buffer.concat([spkiPrefix, enc]), format: 'der', type: 'spki' });
     return Promise.resolve(diffieHellman({ privateKey, publicKey }));
   });
 }
@@ -86,28 +86,28 @@ export function createDecryptorFromPem(pem: string): HpkeDecryptor {
 /**
  * Creates a decryptor whose P-256 private key is in an HSM.
  * @param publicKey the raw point, 65 bytes.
- * @param secretWith returns the x-coordinate (32 bytes) of the private key times a point (65 bytes, uncompressed).
+ * @param deriveSharedSecret returns the x-coordinate (32 bytes) of the private key times a point (65 bytes, uncompressed).
  */
 export function createHsmDecryptor(
   publicKey: Uint8Array,
-  secretWith: (point: Uint8Array) => Promise<Uint8Array>,
+  deriveSharedSecret: (point: Uint8Array) => Promise<Uint8Array>,
 ): HpkeDecryptor {
-  return createDecryptor('p256', publicKey, secretWith);
+  return createDecryptor('p256', publicKey, deriveSharedSecret);
 }
 
 function createDecryptor(
   scheme: EncryptionScheme,
   publicKey: Uint8Array,
-  secretWith: (enc: Uint8Array) => Promise<Uint8Array>,
+  deriveSharedSecret: (enc: Uint8Array) => Promise<Uint8Array>,
 ): HpkeDecryptor {
   return {
     key: formatRawPublicKey(scheme, publicKey),
     open: async ({ enc, ciphertext }, info, aad) => {
       const secrets: Uint8Array[] = [];
-      const suite = createDecryptionSuite(scheme, publicKey, secretWith, secrets);
+      const suite = createDecryptionSuite(scheme, publicKey, deriveSharedSecret, secrets);
       try {
-        const elsewhere = { algorithm: { name: scheme }, extractable: false, type: 'private' };
-        return await suite.Open(elsewhere, enc, ciphertext, { info, aad });
+        const privateKeyPlaceholder = { algorithm: { name: scheme }, extractable: false, type: 'private' };
+        return await suite.Open(privateKeyPlaceholder, enc, ciphertext, { info, aad });
       } catch (error) {
         if (error instanceof Error && error.cause instanceof QuorateError) throw error.cause; // an HSM error
         throw new QuorateError('share-undecryptable', 'the key share cannot be decrypted with this key', {
@@ -121,36 +121,36 @@ function createDecryptor(
 }
 
 /**
- * Builds a cipher suite that delegates the ECDH to `secretWith`, and uses Node's HMAC and AES. The library's default,
+ * Builds a cipher suite that delegates the ECDH to `deriveSharedSecret`, and uses Node's HMAC and AES. The library's default,
  * WebCrypto, takes longer to start than all of a node's boot checks. Intermediate values are added to `secrets`, for
  * the caller to wipe.
  */
 function createDecryptionSuite(
   scheme: EncryptionScheme,
   publicKey: Uint8Array,
-  secretWith: (enc: Uint8Array) => Promise<Uint8Array>,
+  deriveSharedSecret: (enc: Uint8Array) => Promise<Uint8Array>,
   secrets: Uint8Array[],
 ): hpke.CipherSuite {
-  const kept = (secret: Uint8Array): Uint8Array => {
+  const trackSecret = (secret: Uint8Array): Uint8Array => {
     secrets.push(secret);
     return secret;
   };
   const hmac = (key: Uint8Array, data: Uint8Array): Promise<Uint8Array> => {
     secrets.push(key, data);
-    return Promise.resolve(kept(new Uint8Array(kept(createHmac('sha256', key).update(data).digest()))));
+    return Promise.resolve(trackSecret(new Uint8Array(trackSecret(createHmac('sha256', key).update(data).digest()))));
   };
   const kdf: hpke.KDF = {
     ...hpke.KDF_HKDF_SHA256(),
     Extract: hmac,
     // Only the first block of HKDF-Expand: no output here is longer.
     Expand: async (prk, info, length) =>
-      kept((await hmac(prk, hpke.concat(info, new Uint8Array([1])))).slice(0, length)),
+      trackSecret((await hmac(prk, hpke.concat(info, new Uint8Array([1])))).slice(0, length)),
   };
   const kem: hpke.KEM = {
     ...(KEM[scheme]() as unknown as hpke.KEM),
     Decap: async (enc) => {
       const id = hpke.concat(hpke.encode('KEM'), hpke.I2OSP(kem.id, 2));
-      const dh = kept(await secretWith(enc));
+      const dh = trackSecret(await deriveSharedSecret(enc));
       const prk = await hpke.LabeledExtract(kdf, id, new Uint8Array(), hpke.encode('eae_prk'), dh);
       const context = hpke.concat(enc, publicKey);
       return hpke.LabeledExpand(kdf, id, prk, hpke.encode('shared_secret'), context, kem.Nsecret);
@@ -158,7 +158,8 @@ function createDecryptionSuite(
   };
   const aead: hpke.AEAD = {
     ...hpke.AEAD_AES_256_GCM(),
-    Open: (key, nonce, aad, sealed) => Promise.resolve(openGcm(kept(key), nonce, aad, sealed)),
+    Open: (key, nonce, aad, ciphertextWithTag) =>
+      Promise.resolve(openGcm(trackSecret(key), nonce, aad, ciphertextWithTag)),
   };
   return new hpke.CipherSuite(
     () => kem,
@@ -167,10 +168,10 @@ function createDecryptionSuite(
   );
 }
 
-function openGcm(key: Uint8Array, nonce: Uint8Array, aad: Uint8Array, sealed: Uint8Array): Uint8Array {
+function openGcm(key: Uint8Array, nonce: Uint8Array, aad: Uint8Array, ciphertextWithTag: Uint8Array): Uint8Array {
   const decipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: TAG_BYTES });
-  decipher.setAAD(aad).setAuthTag(sealed.subarray(-TAG_BYTES));
-  const plaintext = decipher.update(sealed.subarray(0, -TAG_BYTES));
+  decipher.setAAD(aad).setAuthTag(ciphertextWithTag.subarray(-TAG_BYTES));
+  const plaintext = decipher.update(ciphertextWithTag.subarray(0, -TAG_BYTES));
   try {
     decipher.final();
     return new Uint8Array(plaintext);

@@ -42,9 +42,9 @@ export async function hasHsmShareEncryptionKeys(session: TokenSession, wallet: s
  */
 export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<MpcNodeKeys> {
   const opener = async (epoch: number): Promise<HpkeDecryptor | undefined> => {
-    const found = await findKeyPair(session, formatKeyLabel(wallet, epoch), 'derive');
-    if (found === undefined) return undefined;
-    return createHsmDecryptor(found.point, (point) => session.deriveP256(found.key, point));
+    const keyPair = await findKeyPair(session, formatKeyLabel(wallet, epoch), 'derive');
+    if (keyPair === undefined) return undefined;
+    return createHsmDecryptor(keyPair.point, (point) => session.deriveP256(keyPair.key, point));
   };
   return {
     signer: await openHsmSigner(session),
@@ -54,21 +54,23 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
       if ((await findKeyPair(session, label, 'derive')) === undefined) {
         await session.generateP256({ label, id: deriveKeyId(label) }, 'derive');
       }
-      const made = await opener(epoch);
-      if (made === undefined)
+      const decryptor = await opener(epoch);
+      if (decryptor === undefined)
         throw new QuorateError('hsm-key-missing', `the key ${label} is missing from the HSM token`);
-      return made.key;
+      return decryptor.key;
     },
     epochs: async () => {
-      const start = formatKeyLabel(wallet, 0).slice(0, -1);
+      const labelPrefix = formatKeyLabel(wallet, 0).slice(0, -1);
       const keys = await session.findKeys({ class: 'private', type: 'EC' });
-      const numbers = keys.filter(({ label }) => label.startsWith(start)).map(({ label }) => label.slice(start.length));
-      return numbers.filter((number) => /^[1-9]\d*$/.test(number)).map(Number);
+      const suffixes = keys
+        .filter(({ label }) => label.startsWith(labelPrefix))
+        .map(({ label }) => label.slice(labelPrefix.length));
+      return suffixes.filter((number) => /^[1-9]\d*$/.test(number)).map(Number);
     },
     destroy: async (epoch) => {
       // Destroy the private key first, so that an interruption leaves nothing that can decrypt.
-      for (const wanted of ['private', 'public'] as const) {
-        for (const key of await session.findKeys({ label: formatKeyLabel(wallet, epoch), class: wanted })) {
+      for (const keyClass of ['private', 'public'] as const) {
+        for (const key of await session.findKeys({ label: formatKeyLabel(wallet, epoch), class: keyClass })) {
           await session.destroyKey(key);
         }
       }
@@ -77,8 +79,8 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
 }
 
 async function openHsmSigner(session: TokenSession): Promise<NodeSigner> {
-  const found = await findKeyPair(session, SIGNING_KEY_LABEL, 'sign');
-  if (found === undefined) {
+  const keyPair = await findKeyPair(session, SIGNING_KEY_LABEL, 'sign');
+  if (keyPair === undefined) {
     return createMissingKeySigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
@@ -88,8 +90,8 @@ async function openHsmSigner(session: TokenSession): Promise<NodeSigner> {
     );
   }
   return {
-    key: formatRawPublicKey('p256', found.point),
-    sign: (bytes) => session.signP256(found.key, createHash('sha256').update(bytes).digest()),
+    key: formatRawPublicKey('p256', keyPair.point),
+    sign: (bytes) => session.signP256(keyPair.key, createHash('sha256').update(bytes).digest()),
   };
 }
 
@@ -99,20 +101,20 @@ async function findKeyPair(
   label: string,
   use: 'sign' | 'derive',
 ): Promise<{ readonly key: Pkcs11KeyInfo; readonly point: Uint8Array } | undefined> {
-  const [key, ...others] = await session.findKeys({ label, class: 'private', type: 'EC' });
+  const [key, ...duplicates] = await session.findKeys({ label, class: 'private', type: 'EC' });
   if (key === undefined) return undefined;
-  const halves = await session.findKeys({ label, class: 'public', type: 'EC' });
-  if (others.length > 0 || halves.length > 1) {
+  const publicKeys = await session.findKeys({ label, class: 'public', type: 'EC' });
+  if (duplicates.length > 0 || publicKeys.length > 1) {
     throw new QuorateError('hsm-key-ambiguous', `the HSM token has several keys labelled ${label}`, {
       hint: 'Find out which HSM key the node uses, and remove the others.',
     });
   }
   const { flags } = key;
-  const [half] = halves;
-  const point = half === undefined ? undefined : await session.pointP256(half);
+  const [publicKey] = publicKeys;
+  const point = publicKey === undefined ? undefined : await session.pointP256(publicKey);
   // Some tokens do not report whether a key was ever extractable, so check only the reported flags.
-  const stayed = flags.extractable !== true && flags.neverExtractable !== false && flags.local !== false;
-  if (point === undefined || !stayed || flags[use] === false) {
+  const neverLeftToken = flags.extractable !== true && flags.neverExtractable !== false && flags.local !== false;
+  if (point === undefined || !neverLeftToken || flags[use] === false) {
     throw new QuorateError('hsm-key-unfit', `the key ${label} was not created by quorate on this HSM token`, {
       hint: 'Use a non-extractable P-256 key that was generated on the token. Check the key with quorate hsm inspect.',
     });

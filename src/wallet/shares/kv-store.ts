@@ -52,69 +52,69 @@ export function createKvShareStore(
   wallet: Wallet,
   signal?: AbortSignal,
 ): NodeShareStore {
-  const envelopes = getEncryptedSharesKvPath(mount, wallet.name);
-  const statements = getSignedStatementsKvPath(mount, wallet.name);
-  const before = getStatementCache(wallet);
+  const envelopesLocation = getEncryptedSharesKvPath(mount, wallet.name);
+  const statementsLocation = getSignedStatementsKvPath(mount, wallet.name);
+  const cache = getStatementCache(wallet);
   /** The last result, cached because most reads return unchanged data. */
-  let last: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
-  const parts = new LargeShareStore(session, mount, wallet.name, signal);
+  let lastRead: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
+  const partStore = new LargeShareStore(session, mount, wallet.name, signal);
   const list = async (): Promise<readonly StoredShareEnvelope[]> =>
-    parseEnvelopes((await readKvV2Entry(session, envelopes, signal)).data);
-  const amend = (
-    change: (there: readonly StoredShareEnvelope[]) => Promise<readonly StoredShareEnvelope[]>,
+    parseEnvelopes((await readKvV2Entry(session, envelopesLocation, signal)).data);
+  const updateEnvelopes = (
+    change: (existing: readonly StoredShareEnvelope[]) => Promise<readonly StoredShareEnvelope[]>,
   ): Promise<void> =>
     updateKvV2Entry(
       session,
-      envelopes,
+      envelopesLocation,
       async (data) => {
-        const there = parseEnvelopes(data);
-        const all = await change(there);
-        return isDeepStrictEqual(all, there) ? undefined : { envelopes: all };
+        const existing = parseEnvelopes(data);
+        const updated = await change(existing);
+        return isDeepStrictEqual(updated, existing) ? undefined : { envelopes: updated };
       },
       signal,
     );
   const put = (epoch: number, envelope: SignedNodeStatement, replace: boolean): Promise<void> => {
     let item: StoredShareEnvelope | undefined;
-    return amend(async (there) => {
-      const others = there.filter((one) => getEnvelopeEpoch(one) !== epoch);
-      item ??= fitsInline(others, envelope) ? envelope : await parts.write(envelope);
-      return addEncryptedShareToList(wallet.name, replace ? others : there, epoch, item);
+    return updateEnvelopes(async (existing) => {
+      const others = existing.filter((one) => getEnvelopeEpoch(one) !== epoch);
+      item ??= fitsInline(others, envelope) ? envelope : await partStore.write(envelope);
+      return addEncryptedShareToList(wallet.name, replace ? others : existing, epoch, item);
     });
   };
   return {
     headers: async () => (await list()).map(getEnvelopeHeader),
     envelopes: async (epochs) => {
-      const whole: SignedNodeStatement[] = [];
+      const assembled: SignedNodeStatement[] = [];
       for (const one of await list()) {
-        const envelope = epochs?.includes(getEnvelopeEpoch(one)) === false ? undefined : await parts.read(one);
-        if (envelope !== undefined) whole.push(envelope);
+        const envelope = epochs?.includes(getEnvelopeEpoch(one)) === false ? undefined : await partStore.read(one);
+        if (envelope !== undefined) assembled.push(envelope);
       }
-      return whole;
+      return assembled;
     },
     addEnvelope: (epoch, envelope) => put(epoch, envelope, false),
     replaceEnvelope: (epoch, envelope) => put(epoch, envelope, true),
     dropEnvelope: (epoch) =>
-      amend(async (there) => {
-        const left = there.filter((one) => getEnvelopeEpoch(one) !== epoch);
+      updateEnvelopes(async (existing) => {
+        const remaining = existing.filter((one) => getEnvelopeEpoch(one) !== epoch);
         // Delete the parts first: while the item is still in the list, a retry finds them again.
-        if (there.some((one) => getEnvelopeEpoch(one) === epoch && one.parts !== undefined))
-          await parts.deleteUnused(epoch, left);
-        return left;
+        if (existing.some((one) => getEnvelopeEpoch(one) === epoch && one.parts !== undefined))
+          await partStore.deleteUnused(epoch, remaining);
+        return remaining;
       }),
     statements: async () => {
-      const { data } = await readKvV2Entry(session, statements, signal);
-      if (last === undefined || !isDeepStrictEqual(last.data, data))
-        last = { data, list: parseStatements(data, before) };
-      return last.list;
+      const { data } = await readKvV2Entry(session, statementsLocation, signal);
+      if (lastRead === undefined || !isDeepStrictEqual(lastRead.data, data))
+        lastRead = { data, list: parseStatements(data, cache) };
+      return lastRead.list;
     },
-    publish: (more) =>
+    publish: (newStatements) =>
       updateKvV2Entry(
         session,
-        statements,
+        statementsLocation,
         (data) => {
-          const there = parseStatements(data, before);
-          const all = addSignedStatements(wallet, there, more);
-          return isDeepStrictEqual(all, there) ? undefined : serialiseSignedStatements(all);
+          const existing = parseStatements(data, cache);
+          const updated = addSignedStatements(wallet, existing, newStatements);
+          return isDeepStrictEqual(updated, existing) ? undefined : serialiseSignedStatements(updated);
         },
         signal,
       ),
@@ -127,13 +127,16 @@ export function serialiseSignedStatements(statements: readonly PublishedEpochSta
   return { statements: JSON.stringify(statements.map(toStored)) };
 }
 
-function toStored(one: PublishedEpochStatement): PublishedEpochStatement {
-  return PREFIXED_KINDS.includes(one.kind) ? { ...one, kind: 'retired', text: `${one.kind} ${one.text}` } : one;
+function toStored(statement: PublishedEpochStatement): PublishedEpochStatement {
+  return PREFIXED_KINDS.includes(statement.kind)
+    ? { ...statement, kind: 'retired', text: `${statement.kind} ${statement.text}` }
+    : statement;
 }
 
-function fromStored(one: PublishedEpochStatement): PublishedEpochStatement {
-  const kind = one.kind === 'retired' ? PREFIXED_KINDS.find((name) => one.text.startsWith(`${name} `)) : undefined;
-  return kind === undefined ? one : { ...one, kind, text: one.text.slice(kind.length + 1) };
+function fromStored(statement: PublishedEpochStatement): PublishedEpochStatement {
+  const kind =
+    statement.kind === 'retired' ? PREFIXED_KINDS.find((name) => statement.text.startsWith(`${name} `)) : undefined;
+  return kind === undefined ? statement : { ...statement, kind, text: statement.text.slice(kind.length + 1) };
 }
 
 function fitsInline(others: readonly StoredShareEnvelope[], { text }: SignedNodeStatement): boolean {
@@ -142,33 +145,33 @@ function fitsInline(others: readonly StoredShareEnvelope[], { text }: SignedNode
 }
 
 /**
- * Returns the list with `envelope` added, or `there` itself if it already contains the envelope.
+ * Returns the list with `envelope` added, or `existing` itself if it already contains the envelope.
  * @throws QuorateError `epoch-conflict` if a different envelope of that epoch is stored.
  */
 export function addEncryptedShareToList(
   wallet: string,
-  there: readonly SignedNodeStatement[],
+  existing: readonly SignedNodeStatement[],
   epoch: number,
   envelope: SignedNodeStatement,
 ): readonly SignedNodeStatement[] {
-  const same = there.find((one) => getEnvelopeEpoch(one) === epoch);
-  if (same?.text === envelope.text) return there;
-  if (same !== undefined) {
+  const sameEpochEnvelope = existing.find((statement) => getEnvelopeEpoch(statement) === epoch);
+  if (sameEpochEnvelope?.text === envelope.text) return existing;
+  if (sameEpochEnvelope !== undefined) {
     throw new QuorateError('epoch-conflict', `${wallet}: a different share is already stored for epoch ${epoch}`, {
       hint: "Run quorate shares status to see each node's progress.",
     });
   }
-  return [...there, envelope].sort((a, b) => getEnvelopeEpoch(a) - getEnvelopeEpoch(b));
+  return [...existing, envelope].sort((a, b) => getEnvelopeEpoch(a) - getEnvelopeEpoch(b));
 }
 
 function parseEnvelopes(data: unknown): readonly StoredShareEnvelope[] {
   return data === undefined ? [] : parseKvEntry(envelopesSchema, data, 'envelopes').envelopes;
 }
 
-function parseStatements(data: unknown, before: StatementCache): readonly PublishedEpochStatement[] {
+function parseStatements(data: unknown, cache: StatementCache): readonly PublishedEpochStatement[] {
   return data === undefined
     ? []
-    : parseKvEntry(statementsSchema, data, 'statements').statements.map((one) => before.same(one));
+    : parseKvEntry(statementsSchema, data, 'statements').statements.map((one) => cache.same(one));
 }
 
 /**
@@ -179,16 +182,16 @@ class StatementCache {
   readonly #bySignature = new Map<string, PublishedEpochStatement>();
   #characters = 0;
 
-  same(one: PublishedEpochStatement): PublishedEpochStatement {
-    const known = this.#bySignature.get(one.signature);
-    if (known !== undefined && isDeepStrictEqual(known, one)) return known;
-    this.#characters += one.text.length;
+  same(statement: PublishedEpochStatement): PublishedEpochStatement {
+    const cached = this.#bySignature.get(statement.signature);
+    if (cached !== undefined && isDeepStrictEqual(cached, statement)) return cached;
+    this.#characters += statement.text.length;
     if (this.#characters > MAX_CACHED_CHARACTERS) {
       this.#bySignature.clear();
-      this.#characters = one.text.length;
+      this.#characters = statement.text.length;
     }
-    this.#bySignature.set(one.signature, one);
-    return one;
+    this.#bySignature.set(statement.signature, statement);
+    return statement;
   }
 }
 
@@ -197,15 +200,15 @@ const MAX_CACHED_CHARACTERS = 1 << 25;
 const statementCaches = new WeakMap<Wallet, StatementCache>();
 
 function getStatementCache(wallet: Wallet): StatementCache {
-  const known = statementCaches.get(wallet) ?? new StatementCache();
-  statementCaches.set(wallet, known);
-  return known;
+  const cache = statementCaches.get(wallet) ?? new StatementCache();
+  statementCaches.set(wallet, cache);
+  return cache;
 }
 
-function parseKvEntry<S extends v.GenericSchema>(schema: S, data: unknown, what: string): v.InferOutput<S> {
+function parseKvEntry<S extends v.GenericSchema>(schema: S, data: unknown, entryName: string): v.InferOutput<S> {
   const result = v.safeParse(schema, data);
   if (result.success) return result.output;
-  throw new QuorateError('statement-invalid', `the node's KV store does not contain a valid list of ${what}`, {
+  throw new QuorateError('statement-invalid', `the node's KV store does not contain a valid list of ${entryName}`, {
     hint: 'Another client has written to the KV store. Restore the previous KV version, and check the policies.',
   });
 }

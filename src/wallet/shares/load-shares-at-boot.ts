@@ -4,7 +4,7 @@ import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-com
 import {
   computeTestSignatureChallenge,
   listNodesWithoutBackup,
-  publishNewSharesConfirmed,
+  publishEpochConfirmation,
   listUnconfirmedNodes,
 } from './share-retirement-checks.ts';
 import type { ShareHeader } from './envelope.ts';
@@ -64,52 +64,53 @@ export interface BootWithoutLocalStateOptions {
 export async function loadSharesAtNodeBoot(
   wallet: Wallet,
   node: MpcNode,
-  missing: BootWithoutLocalStateOptions = {},
+  missingStateOptions: BootWithoutLocalStateOptions = {},
 ): Promise<NodeBootResult> {
-  const known = computeWalletState(wallet, await node.store.statements());
-  const remembered = await node.state.read();
-  const state = remembered ?? inferLocalState(wallet, node.name, known, missing);
-  const view = getWalletStateForNode(wallet, state, known);
-  const current = requireCommittedEpoch(wallet, view);
+  const storeState = computeWalletState(wallet, await node.store.statements());
+  const savedState = await node.state.read();
+  const state = savedState ?? inferLocalState(wallet, node.name, storeState, missingStateOptions);
+  const walletState = getWalletStateForNode(wallet, state, storeState);
+  const current = requireCommittedEpoch(wallet, walletState);
   try {
-    return await loadEpochShares(wallet, node, view, current);
+    return await loadEpochShares(wallet, node, walletState, current);
   } catch (error) {
-    const before = findPreviousEpoch(view, current);
-    const behind = before !== undefined && state.committed <= before.epoch && !current.acknowledged.has(node.name);
-    if (!behind || !isQuorateError(error, 'share-undecryptable')) throw error;
+    const previousEpoch = findPreviousEpoch(walletState, current);
+    const canUsePreviousEpoch =
+      previousEpoch !== undefined && state.committed <= previousEpoch.epoch && !current.acknowledged.has(node.name);
+    if (!canUsePreviousEpoch || !isQuorateError(error, 'share-undecryptable')) throw error;
     // This node cannot use the new epoch, but the others keep the previous one until it acknowledges.
-    return { ...(await loadEpochShares(wallet, node, view, before)), unacknowledged: error };
+    return { ...(await loadEpochShares(wallet, node, walletState, previousEpoch)), unacknowledged: error };
   }
 }
 
 function findPreviousEpoch({ epochs }: WalletState, current: ShareEpochState): ShareEpochState | undefined {
-  const before = epochs.get(current.previous);
-  return before?.commit === undefined ? undefined : before;
+  const previousEpoch = epochs.get(current.previous);
+  return previousEpoch?.commit === undefined ? undefined : previousEpoch;
 }
 
 async function loadEpochShares(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
 ): Promise<NodeBootResult> {
   const shares: [LoadedKeyShare, ...LoadedKeyShare[]] = [await loadShare(wallet, node, current)];
   try {
-    const before = findPreviousEpoch(view, current);
-    if (!isAcknowledgedByAllNodes(wallet, current) && before !== undefined) {
+    const previousEpoch = findPreviousEpoch(walletState, current);
+    if (!isAcknowledgedByAllNodes(wallet, current) && previousEpoch !== undefined) {
       // A node that was restored has only the committed epoch.
-      await loadShare(wallet, node, before).then(
+      await loadShare(wallet, node, previousEpoch).then(
         (share) => shares.push(share),
         (error: unknown) => {
           if (!isQuorateError(error, 'share-undecryptable')) throw error;
         },
       );
     }
-    const isUnconfirmed = listUnconfirmedNodes(wallet, view, current).includes(node.name);
+    const isUnconfirmed = listUnconfirmedNodes(wallet, walletState, current).includes(node.name);
     const isChecked = shares[0].commitment === 'checked';
     await saveBootState(wallet, node, current, isUnconfirmed && !isChecked);
-    const confirms = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
-    const unacknowledged = await tryAcknowledge(wallet, node, current, confirms);
+    const shouldConfirm = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
+    const unacknowledged = await tryAcknowledge(wallet, node, current, shouldConfirm);
     return { shares, ...omitUndefined({ unacknowledged }) };
   } catch (error) {
     for (const { share } of shares) share.fill(0);
@@ -132,13 +133,13 @@ async function saveBootState(
   });
 }
 
-function loadShare(wallet: Wallet, node: MpcNode, view: ShareEpochState): Promise<LoadedKeyShare> {
-  return withDecryptedShare(wallet, node, view, async ({ header, share }) => ({
-    epoch: view.epoch,
+function loadShare(wallet: Wallet, node: MpcNode, epochState: ShareEpochState): Promise<LoadedKeyShare> {
+  return withDecryptedShare(wallet, node, epochState, async ({ header, share }) => ({
+    epoch: epochState.epoch,
     header,
     commitment: await verifyShareCommitment(header, share),
-    indexes: Object.fromEntries([...view.staged].map(([name, staged]) => [name, staged.header.index])),
-    challenge: computeTestSignatureChallenge(view),
+    indexes: Object.fromEntries([...epochState.staged].map(([name, staged]) => [name, staged.header.index])),
+    challenge: computeTestSignatureChallenge(epochState),
     share: Uint8Array.from(share),
   }));
 }
@@ -148,12 +149,12 @@ async function tryAcknowledge(
   wallet: Wallet,
   node: MpcNode,
   current: ShareEpochState,
-  confirms: boolean,
+  shouldConfirm: boolean,
 ): Promise<QuorateError | undefined> {
   if (current.acknowledged.has(node.name)) return undefined;
   try {
     await publishShareAcknowledgement(wallet, node, current);
-    if (confirms) await publishNewSharesConfirmed(wallet, node, current, { type: 'commitment' });
+    if (shouldConfirm) await publishEpochConfirmation(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;
@@ -164,30 +165,33 @@ async function tryAcknowledge(
 function inferLocalState(
   wallet: Wallet,
   node: string,
-  view: WalletState,
-  missing: BootWithoutLocalStateOptions,
+  walletState: WalletState,
+  missingStateOptions: BootWithoutLocalStateOptions,
 ): MpcNodeLocalState {
-  if (missing.firstBoot === true) return { committed: 0 };
-  if (missing.elsewhere !== undefined) {
-    const others = [...wallet.nodes.keys()].filter((name) => name !== node);
-    const away = others.filter((name) => missing.elsewhere?.has(name) !== true);
-    if (away.length > 0) {
+  if (missingStateOptions.firstBoot === true) return { committed: 0 };
+  if (missingStateOptions.elsewhere !== undefined) {
+    const otherNodes = [...wallet.nodes.keys()].filter((name) => name !== node);
+    const missingNodes = otherNodes.filter((name) => missingStateOptions.elsewhere?.has(name) !== true);
+    if (missingNodes.length > 0) {
       throw new QuorateError(
         'state-missing',
-        `${node} has no local state, and the exported status file has no data from the KV store of ${away.join(', ')}`,
+        `${node} has no local state, and the exported status file has no data from the KV store of ${missingNodes.join(', ')}`,
         {
           hint: 'Run quorate shares status --export again when the KV stores of all other nodes are reachable.',
         },
       );
     }
-    const seen = computeWalletState(
+    const otherNodesState = computeWalletState(
       wallet,
-      others.flatMap((name) => missing.elsewhere?.get(name) ?? []),
+      otherNodes.flatMap((name) => missingStateOptions.elsewhere?.get(name) ?? []),
     );
-    const known = seen.epochs.get(seen.committed);
-    const agreed = known !== undefined && others.every((name) => known.acknowledged.has(name));
-    if (agreed && known.commit === view.epochs.get(view.committed)?.commit) return { committed: seen.committed };
-    if (agreed && seen.committed > view.committed) return { committed: seen.committed }; // refused as rolled back
+    const committedEpoch = otherNodesState.epochs.get(otherNodesState.committed);
+    const isAcknowledgedByOthers =
+      committedEpoch !== undefined && otherNodes.every((name) => committedEpoch.acknowledged.has(name));
+    if (isAcknowledgedByOthers && committedEpoch.commit === walletState.epochs.get(walletState.committed)?.commit)
+      return { committed: otherNodesState.committed };
+    if (isAcknowledgedByOthers && otherNodesState.committed > walletState.committed)
+      return { committed: otherNodesState.committed }; // refused as rolled back
   }
   throw missingNodeStateError(node);
 }

@@ -16,28 +16,28 @@ export function mergeSignedStatements(wallet: Wallet, ...lists: Lists): readonly
   return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
 
-/** Returns the number of `known` statements that `list` lacks. */
+/** Returns the number of `expected` statements that `list` lacks. */
 export function countMissingSignedStatements(
   wallet: Wallet,
   list: readonly PublishedEpochStatement[],
-  known: readonly PublishedEpochStatement[],
+  expected: readonly PublishedEpochStatement[],
 ): number {
-  const there = indexVerifiedStatements(wallet, [list]);
-  return known.filter((one) => !there.has(getStatementKey(one))).length;
+  const stored = indexVerifiedStatements(wallet, [list]);
+  return expected.filter((one) => !stored.has(getStatementKey(one))).length;
 }
 
 /**
- * Returns a store's list with `more` added. Stored statements that no pinned key signed never displace valid ones. They
+ * Returns a store's list with `newStatements` added. Stored statements that no pinned key signed never displace valid ones. They
  * stay at the end of the list, because this machine may have pinned different keys from the nodes.
  * @throws QuorateError `statement-invalid` if a new statement is not signed by a pinned node.
  */
 export function addSignedStatements(
   wallet: Wallet,
-  there: readonly PublishedEpochStatement[],
-  more: readonly PublishedEpochStatement[],
+  stored: readonly PublishedEpochStatement[],
+  newStatements: readonly PublishedEpochStatement[],
 ): readonly PublishedEpochStatement[] {
-  const signed = indexVerifiedStatements(wallet, [there, more]);
-  if (!more.every((one) => signed.has(getStatementKey(one)))) {
+  const verified = indexVerifiedStatements(wallet, [stored, newStatements]);
+  if (!newStatements.every((one) => verified.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
       `${wallet.name}: refusing to store signed statements that were not signed by an MPC node of this wallet`,
@@ -46,7 +46,7 @@ export function addSignedStatements(
       },
     );
   }
-  return [...pruneStatements(wallet, signed), ...there.filter((one) => !signed.has(getStatementKey(one)))];
+  return [...pruneStatements(wallet, verified), ...stored.filter((one) => !verified.has(getStatementKey(one)))];
 }
 
 function getStatementKey({ kind, node, text }: PublishedEpochStatement): string {
@@ -54,26 +54,26 @@ function getStatementKey({ kind, node, text }: PublishedEpochStatement): string 
 }
 
 function indexVerifiedStatements(wallet: Wallet, lists: Lists): SignedStatements {
-  const signed = new Map<string, { one: PublishedEpochStatement; epoch: number }>();
+  const verified = new Map<string, { one: PublishedEpochStatement; epoch: number }>();
   for (const one of lists.flat()) {
-    const name = getStatementKey(one);
-    const epoch = signed.has(name) ? undefined : getVerifiedStatementEpoch(wallet, one);
-    if (epoch !== undefined) signed.set(name, { one, epoch });
+    const key = getStatementKey(one);
+    const epoch = verified.has(key) ? undefined : getVerifiedStatementEpoch(wallet, one);
+    if (epoch !== undefined) verified.set(key, { one, epoch });
   }
-  return signed;
+  return verified;
 }
 
-function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly PublishedEpochStatement[] {
-  const all = [...signed.values()];
-  const statements = all.map(({ one }) => one);
-  const first = findOldestNeededEpoch(wallet, statements);
+function pruneStatements(wallet: Wallet, verified: SignedStatements): readonly PublishedEpochStatement[] {
+  const entries = [...verified.values()];
+  const statements = entries.map(({ one }) => one);
+  const oldestEpoch = findOldestNeededEpoch(wallet, statements);
   // Keep each node's last retirement, however old: it shows which earlier epochs the node still has.
   const lastRetired = new Map<string, number>();
-  for (const { one, epoch } of all) {
+  for (const { one, epoch } of entries) {
     if (one.kind === 'retired') lastRetired.set(one.node, Math.max(epoch, lastRetired.get(one.node) ?? 0));
   }
-  return all
-    .filter(({ one, epoch }) => epoch >= first || (one.kind === 'retired' && epoch === lastRetired.get(one.node)))
+  return entries
+    .filter(({ one, epoch }) => epoch >= oldestEpoch || (one.kind === 'retired' && epoch === lastRetired.get(one.node)))
     .map(({ one }) => one);
 }
 

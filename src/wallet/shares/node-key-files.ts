@@ -46,12 +46,12 @@ const stateSchema = v.strictObject({
  * @returns the signer, and whether the key is new.
  * @throws QuorateError `file-mode`, `key-unusable`, and file errors.
  */
-export async function ensureFileSigningKey(
+export async function ensureSigningKeyFile(
   home: string,
-  credentials?: string,
+  credentialsFolder?: string,
 ): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
-  const given = await loadCredentialSigner(credentials);
-  if (given !== undefined) return { signer: given, made: false };
+  const credentialSigner = await loadCredentialSigner(credentialsFolder);
+  if (credentialSigner !== undefined) return { signer: credentialSigner, made: false };
   const pem = generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString();
   try {
     await createFileAtomically(join(home, SIGNING_KEY_FILE), pem);
@@ -65,8 +65,8 @@ export async function ensureFileSigningKey(
 }
 
 /** A systemd credential takes precedence over the file in the node's folder. */
-async function findSigner(home: string, credentials?: string): Promise<NodeSigner | undefined> {
-  return (await loadCredentialSigner(credentials)) ?? loadSigner(join(home, SIGNING_KEY_FILE));
+async function findSigner(home: string, credentialsFolder?: string): Promise<NodeSigner | undefined> {
+  return (await loadCredentialSigner(credentialsFolder)) ?? loadSigner(join(home, SIGNING_KEY_FILE));
 }
 
 /** Returns the error for a node whose signing key is not in its folder. */
@@ -82,20 +82,20 @@ function missingSigningKeyError(home: string): QuorateError {
   );
 }
 
-async function loadCredentialSigner(credentials = ''): Promise<NodeSigner | undefined> {
-  return credentials === '' ? undefined : loadSigner(join(credentials, SIGNING_KEY_CREDENTIAL));
+async function loadCredentialSigner(credentialsFolder = ''): Promise<NodeSigner | undefined> {
+  return credentialsFolder === '' ? undefined : loadSigner(join(credentialsFolder, SIGNING_KEY_CREDENTIAL));
 }
 
 const loadSigner = (file: string): Promise<NodeSigner | undefined> => loadPrivateKey(file, createSignerFromPem);
 
-/** Reads a private key file and parses it with `read`. Returns undefined if the file does not exist. */
-async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promise<T | undefined> {
+/** Reads a private key file and parses it with `parse`. Returns undefined if the file does not exist. */
+async function loadPrivateKey<T>(file: string, parse: (pem: string) => T): Promise<T | undefined> {
   const pem = await readSecretFile(file).catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
     throw error;
   });
   try {
-    return pem === undefined ? undefined : read(pem.exposeText());
+    return pem === undefined ? undefined : parse(pem.exposeText());
   } finally {
     pem?.wipe();
   }
@@ -103,25 +103,25 @@ async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promis
 
 /**
  * Opens the node's key files for one wallet.
- * @param credentials systemd's credentials folder, which may hold the signing key instead of `home`.
+ * @param credentialsFolder systemd's credentials folder, which may hold the signing key instead of `home`.
  * @throws QuorateError `file-mode`, `key-unusable`.
  */
-export async function openNodeKeyFiles(home: string, wallet: string, credentials?: string): Promise<MpcNodeKeys> {
-  const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
-  const read = (epoch: number): Promise<HpkeDecryptor | undefined> =>
-    loadPrivateKey(fileOf(epoch), createDecryptorFromPem);
+export async function openNodeKeyFiles(home: string, wallet: string, credentialsFolder?: string): Promise<MpcNodeKeys> {
+  const getEpochKeyPath = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
+  const loadDecryptor = (epoch: number): Promise<HpkeDecryptor | undefined> =>
+    loadPrivateKey(getEpochKeyPath(epoch), createDecryptorFromPem);
   return {
-    signer: (await findSigner(home, credentials)) ?? createMissingKeySigner(missingSigningKeyError(home)),
-    opener: read,
+    signer: (await findSigner(home, credentialsFolder)) ?? createMissingKeySigner(missingSigningKeyError(home)),
+    opener: loadDecryptor,
     make: async (epoch) => {
       const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();
-      await createFileAtomically(fileOf(epoch), pem).catch((error: unknown) => {
+      await createFileAtomically(getEpochKeyPath(epoch), pem).catch((error: unknown) => {
         if (!isQuorateError(error, 'file-exists')) throw error;
       });
-      const opener = await read(epoch);
-      if (opener === undefined)
-        throw new QuorateError('file-missing', `${fileOf(epoch)} disappeared after it was created`);
-      return opener.key;
+      const decryptor = await loadDecryptor(epoch);
+      if (decryptor === undefined)
+        throw new QuorateError('file-missing', `${getEpochKeyPath(epoch)} disappeared after it was created`);
+      return decryptor.key;
     },
     epochs: async () => {
       const names = await promises.readdir(home).catch((error: unknown) => {
@@ -132,7 +132,7 @@ export async function openNodeKeyFiles(home: string, wallet: string, credentials
         return name === `${wallet}.epoch-${number}.key` ? [Number(number)] : [];
       });
     },
-    destroy: (epoch) => overwriteAndUnlink(fileOf(epoch)),
+    destroy: (epoch) => overwriteAndUnlink(getEpochKeyPath(epoch)),
   };
 }
 

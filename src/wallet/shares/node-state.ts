@@ -35,26 +35,26 @@ export function missingNodeStateError(node: string): QuorateError {
 }
 
 /**
- * Returns `view` with `committed` set to the latest committed epoch that this node may follow.
+ * Returns `walletState` with `committed` set to the latest committed epoch that this node may follow.
  * @throws QuorateError `epoch-stale` if the KV store is behind the local state: it was rolled back or truncated.
  */
-export function getWalletStateForNode(wallet: Wallet, state: MpcNodeLocalState, view: WalletState): WalletState {
+export function getWalletStateForNode(wallet: Wallet, state: MpcNodeLocalState, walletState: WalletState): WalletState {
   const committed = Math.max(
     0,
-    ...[...view.epochs.values()].filter((one) => canSwitchToEpoch(wallet, state, one)).map(({ epoch }) => epoch),
+    ...[...walletState.epochs.values()].filter((one) => canSwitchToEpoch(wallet, state, one)).map(({ epoch }) => epoch),
   );
-  if (committed >= state.committed) return { ...view, committed };
-  const what = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
-  if (view.rejected > 0) {
-    const rejected = formatCount(view.rejected, 'signed statement', 'signed statements');
-    throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} whose signature or content is invalid`, {
+  if (committed >= state.committed) return { ...walletState, committed };
+  const message = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
+  if (walletState.rejected > 0) {
+    const rejected = formatCount(walletState.rejected, 'signed statement', 'signed statements');
+    throw new QuorateError('epoch-stale', `${message}; ignored ${rejected} whose signature or content is invalid`, {
       hint:
         'If the nodes or signing keys in quorate.yaml were edited, undo that edit. ' +
         'To change a key, use quorate shares replace-key; to change the nodes, create a new wallet. ' +
         'If quorate.yaml was not edited, the KV store was rolled back: run quorate shares refresh to copy the missing data from the other nodes.',
     });
   }
-  throw new QuorateError('epoch-stale', what, {
+  throw new QuorateError('epoch-stale', message, {
     hint:
       'The KV store was rolled back; find out who did it. Have an operator run quorate shares refresh to copy the missing data from the other nodes. ' +
       `If no KV store has that data, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
@@ -89,13 +89,13 @@ export async function readCommittedEpoch(
 }
 
 /** @throws QuorateError `epoch-uncommitted`. */
-export function requireCommittedEpoch(wallet: Wallet, view: WalletState): ShareEpochState {
-  const current = view.epochs.get(view.committed);
+export function requireCommittedEpoch(wallet: Wallet, walletState: WalletState): ShareEpochState {
+  const current = walletState.epochs.get(walletState.committed);
   if (current?.commit !== undefined) return current;
-  const unknownKeys =
+  const changedKeyHint =
     'If this wallet was in use before, the likely cause is that a signing key in quorate.yaml was changed without quorate shares replace-key.';
   throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet (no key shares are in use)`, {
-    hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
+    hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${walletState.rejected > 0 ? ` ${changedKeyHint}` : ''}`,
   });
 }
 
@@ -105,10 +105,12 @@ export function requireCommittedEpoch(wallet: Wallet, view: WalletState): ShareE
  * waits for it: both epochs need every node, so honest nodes never diverge. If a threshold of nodes has acknowledged
  * the earlier epoch, one of them is honest and will never sign the later one.
  */
-function canSwitchToEpoch(wallet: Wallet, state: MpcNodeLocalState, one: ShareEpochState): boolean {
-  if (one.commit === undefined) return false;
+function canSwitchToEpoch(wallet: Wallet, state: MpcNodeLocalState, epochState: ShareEpochState): boolean {
+  if (epochState.commit === undefined) return false;
   return (
-    one.epoch <= state.committed || one.epoch >= getLastSignedEpoch(state) || one.acknowledged.size >= wallet.threshold
+    epochState.epoch <= state.committed ||
+    epochState.epoch >= getLastSignedEpoch(state) ||
+    epochState.acknowledged.size >= wallet.threshold
   );
 }
 
@@ -135,14 +137,14 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
     );
   }
   const { decided, signed = 0 } = state ?? {};
-  const beyond = {
+  const laterDecisions = {
     ...(decided !== undefined && decided.epoch > epoch && { decided }),
     ...(signed > epoch && { signed }),
   };
   // Keep a local copy of the commit record. At first, only the KV store of the last node to sign has it. If that store
   // loses it, the node can republish the copy: it never returns to an earlier epoch.
   await node.state.writeRecord(current.record);
-  await node.state.write({ committed: epoch, ...beyond });
+  await node.state.write({ committed: epoch, ...laterDecisions });
 }
 
 /**
@@ -166,8 +168,8 @@ export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Prom
 }
 
 /** Returns an `epoch-conflict` error for an action that the refresh's state does not allow. */
-export function shareRefreshConflictError(wallet: Wallet, epoch: number, what: string): QuorateError {
-  return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
+export function shareRefreshConflictError(wallet: Wallet, epoch: number, message: string): QuorateError {
+  return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${message}`, {
     hint: "Run quorate shares status to see each node's progress.",
   });
 }

@@ -82,10 +82,10 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
   return node.state.exclusively(async () => {
     const { state, view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    const followedNow = current && (await switchToCommittedEpoch(wallet, node, state, current));
-    if (followedNow !== undefined) return followedNow;
-    const joined = await moveShareToLaterEpoch(wallet, node, state, view);
-    if (joined !== undefined) return { did: 'staged', epoch: joined };
+    const switchResult = current && (await switchToCommittedEpoch(wallet, node, state, current));
+    if (switchResult !== undefined) return switchResult;
+    const movedToEpoch = await moveShareToLaterEpoch(wallet, node, state, view);
+    if (movedToEpoch !== undefined) return { did: 'staged', epoch: movedToEpoch };
     const abandoned = await discardFailedShareRefreshes(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
     if (current !== undefined && (await retireEarlierEpochs(wallet, node, view, current))) {
@@ -94,8 +94,13 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
     // Sign before running the backup and the verifier, so that their failure cannot block leaving a bad epoch.
     const next = await signNextEpoch(wallet, node, await requireNodeState(node), view);
     if (current === undefined || next.did !== 'nothing' || isRevertInProgress(view)) return next;
-    const secured = await backUpAndConfirm(wallet, node, view, current);
-    return secured ?? { did: 'nothing', waitsFor: next.waitsFor ?? findPendingRefreshPhase(wallet, view, current) };
+    const backupOrConfirmStep = await backUpAndConfirm(wallet, node, view, current);
+    return (
+      backupOrConfirmStep ?? {
+        did: 'nothing',
+        waitsFor: next.waitsFor ?? findPendingRefreshPhase(wallet, view, current),
+      }
+    );
   });
 }
 
@@ -107,20 +112,20 @@ async function switchToCommittedEpoch(
   current: ShareEpochState,
 ): Promise<RefreshStepResult | undefined> {
   const { epoch } = current;
-  const loss = await findShareLossError(wallet, node, current);
+  const lossError = await findShareLossError(wallet, node, current);
   const isAcknowledged = current.acknowledged.has(node.name);
-  if (loss !== undefined && !isAcknowledged && state.committed < epoch) {
+  if (lossError !== undefined && !isAcknowledged && state.committed < epoch) {
     // Stay at the previous epoch. The other nodes keep loading it until this node acknowledges.
     await reportShareLostOrRestored(wallet, node, current, false);
-    throw loss;
+    throw lossError;
   }
   // Save even if this node has already acknowledged: its disk may have been lost or restored since then, and with
   // outdated local state it could not take part in a later epoch.
   await saveCommittedEpoch(wallet, node, current);
-  if (await reportShareLostOrRestored(wallet, node, current, loss === undefined)) {
-    return { did: loss === undefined ? 'found' : 'lost', epoch };
+  if (await reportShareLostOrRestored(wallet, node, current, lossError === undefined)) {
+    return { did: lossError === undefined ? 'found' : 'lost', epoch };
   }
-  if (loss !== undefined || (isAcknowledged && state.committed === epoch)) return undefined;
+  if (lossError !== undefined || (isAcknowledged && state.committed === epoch)) return undefined;
   await publishShareAcknowledgement(wallet, node, current);
   return { did: 'acknowledged', epoch };
 }
@@ -129,22 +134,22 @@ async function signNextEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
 ): Promise<RefreshStepResult> {
-  const current = view.epochs.get(view.committed);
+  const current = walletState.epochs.get(walletState.committed);
   const names = [...wallet.nodes.keys()];
   if (current !== undefined && !names.every((name) => current.acknowledged.has(name) || isShareLost(current, name))) {
     return { did: 'nothing', waitsFor: 'acknowledgements' };
   }
-  const [next] = [...view.epochs.values()]
-    .filter((one) => one.epoch > view.committed && one.commit === undefined && one.staged.has(node.name))
-    .filter((one) => !isRefreshBlockedForNode(one, node.name, view.committed))
+  const [next] = [...walletState.epochs.values()]
+    .filter((one) => one.epoch > walletState.committed && one.commit === undefined && one.staged.has(node.name))
+    .filter((one) => !isRefreshBlockedForNode(one, node.name, walletState.committed))
     .toSorted((a, b) => a.epoch - b.epoch);
   if (next === undefined) return { did: 'nothing', waitsFor: undefined };
   const commit = buildCommitRecord(wallet, next);
   if (commit === undefined) return { did: 'nothing', waitsFor: 'staging' };
   if (next.votes.has(node.name)) return { did: 'nothing', waitsFor: 'signatures' };
-  await signCommit(wallet, node, state, view, {
+  await signCommit(wallet, node, state, walletState, {
     ...next,
     commit: serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, commit),
   });
@@ -156,7 +161,7 @@ async function signCommit(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
   next: ShareEpochState & { readonly commit: string },
 ): Promise<void> {
   const { epoch, commit: text } = next;
@@ -178,13 +183,13 @@ async function signCommit(
       `the new key shares were not created as the successor of this node's current share (key share epoch ${state.committed})`,
     );
   }
-  const loss = await findShareLossError(wallet, node, next);
-  if (loss !== undefined) {
-    throw new QuorateError(loss.code, loss.message, {
+  const lossError = await findShareLossError(wallet, node, next);
+  if (lossError !== undefined) {
+    throw new QuorateError(lossError.code, lossError.message, {
       hint: `This key share epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
     });
   }
-  await assertSameWalletKey(wallet, view, await readVerifiedShareHeader(wallet, node, next));
+  await assertSameWalletKey(wallet, walletState, await readVerifiedShareHeader(wallet, node, next));
   await verifyStoredShare(wallet, node, next);
   await node.state.write({ ...state, decided: { epoch, decision } });
   await publishSignedStatement(node, 'commit', text);
@@ -194,7 +199,7 @@ async function signCommit(
 async function backUpAndConfirm(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
 ): Promise<RefreshStepResult | undefined> {
   if (isShareLost(current, node.name)) return undefined;
@@ -202,7 +207,7 @@ async function backUpAndConfirm(
     await publishBackupReport(node, await node.backUp(current));
     return { did: 'backed up', epoch: current.epoch };
   }
-  const isConfirmed = await confirmEpochAutomatically(wallet, node, view, current);
+  const isConfirmed = await confirmEpochAutomatically(wallet, node, walletState, current);
   return isConfirmed ? { did: 'confirmed', epoch: current.epoch } : undefined;
 }
 
@@ -212,13 +217,13 @@ async function backUpAndConfirm(
  */
 export function findPendingRefreshPhase(
   wallet: Wallet,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
 ): PendingShareRefreshPhase | undefined {
   if (!isAcknowledgedByAllNodes(wallet, current)) return 'acknowledgements';
   if (listNodesWithLostShare(wallet, current).length > 0) return undefined;
   if (listNodesWithoutBackup(wallet, current).length > 0) return 'backups';
-  const isPending = listUnconfirmedNodes(wallet, view, current).length > 0;
+  const isPending = listUnconfirmedNodes(wallet, walletState, current).length > 0;
   const hasBegun = current.confirmed.size > 0 || canConfirmRefreshAutomatically(wallet, current);
   return isPending && hasBegun ? 'confirmations' : undefined;
 }

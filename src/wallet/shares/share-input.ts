@@ -40,36 +40,37 @@ export function normaliseHex(text: string): string | undefined {
   return v.is(curvePointSchema, hex) ? hex : undefined;
 }
 
-export function parseSharingScheme(value: unknown, refuse = usageError): string {
+export function parseSharingScheme(value: unknown, createError = usageError): string {
   const scheme = typeof value === 'string' ? value.toLowerCase() : '';
   if (v.is(sharingSchemeSchema, scheme)) return scheme;
-  throw refuse('scheme must be a name of up to 32 letters, digits, dots and dashes, such as dkls23');
+  throw createError('scheme must be a name of up to 32 letters, digits, dots and dashes, such as dkls23');
 }
 
-export function parseShareIndex(value: unknown, refuse = usageError): ShareHeader['index'] {
+export function parseShareIndex(value: unknown, createError = usageError): ShareHeader['index'] {
   // A JSON number above 2^53 has already lost precision.
   const text = typeof value === 'number' && Number.isSafeInteger(value) ? value.toString() : value;
   const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
   if (index >= 0n && index <= MAX_SHARE_INDEX)
     return index <= MAX_NUMERIC_SHARE_INDEX ? Number(index) : index.toString();
-  throw refuse(
+  throw createError(
     'index must be a whole number of at most 256 bits, in decimal or 0x hexadecimal; in JSON, write a large index as a string',
   );
 }
 
-export function parseCommitment(value: unknown, refuse = usageError): string[] {
+export function parseCommitment(value: unknown, createError = usageError): string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [undefined];
-  if (list.length > MAX_COMMITMENT_POINTS) throw refuse(`commitment has more than ${MAX_COMMITMENT_POINTS} points`);
+  if (list.length > MAX_COMMITMENT_POINTS)
+    throw createError(`commitment has more than ${MAX_COMMITMENT_POINTS} points`);
   return list.map((point) => {
     const hex = typeof point === 'string' ? normaliseHex(point) : undefined;
     if (hex !== undefined) return hex;
-    throw refuse('commitment must be a list of points of 1 to 128 bytes each, in hexadecimal');
+    throw createError('commitment must be a list of points of 1 to 128 bytes each, in hexadecimal');
   });
 }
 
-export function parseMpcRunId(value: unknown, refuse = usageError): string {
+export function parseMpcRunId(value: unknown, createError = usageError): string {
   if (v.is(mpcRunIdSchema, value)) return value;
-  throw refuse('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
+  throw createError('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
 const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
@@ -83,7 +84,7 @@ export function parseKeyShareJson(text: string): KeyShareJsonInput {
   const fields = parsed.output;
   if (Object.keys(fields).some((key) => !SHARE_DOCUMENT_KEYS.includes(key)))
     throw documentError(`the only allowed JSON keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
-  const optional = <T>(key: string, parse: (value: unknown, refuse: ErrorFactory) => T): T | undefined =>
+  const optional = <T>(key: string, parse: (value: unknown, createError: ErrorFactory) => T): T | undefined =>
     fields[key] === undefined ? undefined : parse(fields[key], documentError);
   return {
     scheme: optional('scheme', parseSharingScheme),

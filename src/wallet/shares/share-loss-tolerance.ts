@@ -35,18 +35,24 @@ const UNVERIFIED_BACKUP_REASONS: Readonly<Record<string, string>> = {
 export function assessLossTolerance(
   wallet: Wallet,
   current: ShareEpochState,
-  sites: readonly MpcNodeLocation[],
+  locations: readonly MpcNodeLocation[],
 ): WalletLossTolerance[] {
-  const inHsm = (node: string): boolean => wallet.nodes.get(node)?.startsWith('p256:') === true;
-  const names = sites.map(({ node }) => node);
-  const groups = (key: 'cluster' | 'region'): [string, string[]][] =>
-    [...Map.groupBy(sites, (site) => site[key])].map(([name, members]) => [name, members.map(({ node }) => node)]);
+  const usesHsm = (node: string): boolean => wallet.nodes.get(node)?.startsWith('p256:') === true;
+  const names = locations.map(({ node }) => node);
+  const groupNodesBy = (key: 'cluster' | 'region'): [string, string[]][] =>
+    [...Map.groupBy(locations, (location) => location[key])].map(([name, members]) => [
+      name,
+      members.map(({ node }) => node),
+    ]);
   const events: Record<WalletLossTolerance['loss'], readonly LossEvent[]> = {
     // The folder of a node with an HSM holds no key.
-    disk: names.map((node) => ({ nodes: inHsm(node) ? [] : [node], outlives: ({ offDisk }) => offDisk || undefined })),
-    hsm: names.filter(inHsm).map((node) => ({ nodes: [node], outlives: () => true })),
-    cluster: groups('cluster').map(([, nodes]) => ({ nodes, outlives: () => true })),
-    region: groups('region').map(([name, nodes]) => ({
+    disk: names.map((node) => ({
+      nodes: usesHsm(node) ? [] : [node],
+      outlives: ({ offDisk }) => offDisk || undefined,
+    })),
+    hsm: names.filter(usesHsm).map((node) => ({ nodes: [node], outlives: () => true })),
+    cluster: groupNodesBy('cluster').map(([, nodes]) => ({ nodes, outlives: () => true })),
+    region: groupNodesBy('region').map(([name, nodes]) => ({
       nodes,
       outlives: ({ region, offDisk }) => (region === name ? false : (region !== undefined && offDisk) || undefined),
     })),
@@ -54,8 +60,12 @@ export function assessLossTolerance(
   return (['disk', 'hsm', 'cluster', 'region'] as const).map((loss) => {
     const outcomes = events[loss].map((event) => assessEvent(wallet, current, loss, event));
     const worst = ['no', 'unknown'].flatMap((verdict) => outcomes.filter(({ survives }) => survives === verdict));
-    const none: WalletLossTolerance = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
-    return worst[0] ?? outcomes.find(({ reason }) => reason === RESTORE_REASON) ?? outcomes[0] ?? none;
+    const notApplicable: WalletLossTolerance = {
+      loss,
+      survives: 'not applicable',
+      reason: 'no node keeps its keys in an HSM',
+    };
+    return worst[0] ?? outcomes.find(({ reason }) => reason === RESTORE_REASON) ?? outcomes[0] ?? notApplicable;
   });
 }
 
@@ -67,39 +77,45 @@ function assessEvent(
   loss: WalletLossTolerance['loss'],
   event: LossEvent,
 ): WalletLossTolerance {
-  const gone = [...wallet.nodes.keys()]
+  const lostNodes = [...wallet.nodes.keys()]
     .filter((node) => event.nodes.includes(node) || isShareLost(current, node))
     .sort();
-  const left = wallet.nodes.size - gone.length;
-  if (left >= wallet.threshold) return { loss, survives: 'yes', reason: 'enough nodes remain to sign' };
-  const copies = (node: string): Copy[] => listCurrentBackups(wallet, current, node).flatMap((report) => report.copies);
-  const outlives = (node: string, copy: Copy): boolean | undefined =>
+  const remainingCount = wallet.nodes.size - lostNodes.length;
+  if (remainingCount >= wallet.threshold) return { loss, survives: 'yes', reason: 'enough nodes remain to sign' };
+  const listCopies = (node: string): Copy[] =>
+    listCurrentBackups(wallet, current, node).flatMap((report) => report.copies);
+  const copySurvives = (node: string, copy: Copy): boolean | undefined =>
     loss === 'disk' && !event.nodes.includes(node) ? true : event.outlives(copy);
-  const safe = gone.filter((node) => copies(node).some((copy) => outlives(node, copy) === true));
-  if (left + safe.length >= wallet.threshold) return { loss, survives: 'yes', reason: RESTORE_REASON };
-  const rest = gone.filter((node) => !safe.includes(node));
-  const doubtful = rest.filter((node) => copies(node).some((copy) => outlives(node, copy) === undefined));
-  if (left + safe.length + doubtful.length >= wallet.threshold) {
+  const restorableNodes = lostNodes.filter((node) =>
+    listCopies(node).some((copy) => copySurvives(node, copy) === true),
+  );
+  if (remainingCount + restorableNodes.length >= wallet.threshold)
+    return { loss, survives: 'yes', reason: RESTORE_REASON };
+  const otherLostNodes = lostNodes.filter((node) => !restorableNodes.includes(node));
+  const unverifiedNodes = otherLostNodes.filter((node) =>
+    listCopies(node).some((copy) => copySurvives(node, copy) === undefined),
+  );
+  if (remainingCount + restorableNodes.length + unverifiedNodes.length >= wallet.threshold) {
     return {
       loss,
       survives: 'unknown',
-      reason: `the backup of ${doubtful.join(', ')} ${UNVERIFIED_BACKUP_REASONS[loss] ?? ''}`,
+      reason: `the backup of ${unverifiedNodes.join(', ')} ${UNVERIFIED_BACKUP_REASONS[loss] ?? ''}`,
     };
   }
-  const bare = rest.filter((node) => copies(node).length === 0);
+  const nodesWithoutBackup = otherLostNodes.filter((node) => listCopies(node).length === 0);
   const reason =
-    bare.length > 0
-      ? `there is no backup of epoch ${current.epoch} for ${bare.join(', ')}`
-      : `every copy of the backup of ${rest.join(', ')} is in the same region`;
+    nodesWithoutBackup.length > 0
+      ? `there is no backup of epoch ${current.epoch} for ${nodesWithoutBackup.join(', ')}`
+      : `every copy of the backup of ${otherLostNodes.join(', ')} is in the same region`;
   return { loss, survives: 'no', reason };
 }
 
 /** Returns a warning if one loss can destroy the wallet: it has no spare node, and not all nodes have backups. */
 export function getNoRedundancyWarning(wallet: Wallet): string | undefined {
-  const bare = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
-  if (wallet.nodes.size > wallet.threshold || bare.length === 0) return undefined;
+  const nodesWithoutBackup = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
+  if (wallet.nodes.size > wallet.threshold || nodesWithoutBackup.length === 0) return undefined;
   return (
-    `${wallet.name} needs all its nodes to sign, and has no backup of ${bare.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
+    `${wallet.name} needs all its nodes to sign, and has no backup of ${nodesWithoutBackup.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
     'permanently. Give each node a backup in quorate.yaml, or accept the risk with "backup: none" in the wallet.'
   );
 }

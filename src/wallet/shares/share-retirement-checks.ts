@@ -41,15 +41,19 @@ export function listNodesWithLostShare(wallet: Wallet, epoch: ShareEpochState): 
 }
 
 /** Returns the nodes that have not retired the epoch before `current`. */
-export function listNodesKeepingPreviousShare(wallet: Wallet, view: WalletState, current: ShareEpochState): string[] {
+export function listNodesKeepingPreviousShare(
+  wallet: Wallet,
+  walletState: WalletState,
+  current: ShareEpochState,
+): string[] {
   const { previous } = current;
-  const retired = view.epochs.get(previous)?.retired;
+  const retired = walletState.epochs.get(previous)?.retired;
   return previous === 0 ? [] : [...wallet.nodes.keys()].filter((node) => retired?.has(node) !== true).sort();
 }
 
 /** Returns the nodes whose confirmation is missing. A node that has retired the previous epoch needs none. */
-export function listUnconfirmedNodes(wallet: Wallet, view: WalletState, current: ShareEpochState): string[] {
-  return listNodesKeepingPreviousShare(wallet, view, current).filter((node) => !current.confirmed.has(node));
+export function listUnconfirmedNodes(wallet: Wallet, walletState: WalletState, current: ShareEpochState): string[] {
+  return listNodesKeepingPreviousShare(wallet, walletState, current).filter((node) => !current.confirmed.has(node));
 }
 
 /** Reports whether a node has staged an earlier epoch's share again. The other nodes then need their earlier shares. */
@@ -72,13 +76,13 @@ export function canConfirmRefreshAutomatically(wallet: Wallet, epoch: ShareEpoch
  * Publishes this node's confirmation. The caller must have reread the share after obtaining the evidence, and after all
  * backups were reported.
  */
-export async function publishNewSharesConfirmed(
+export async function publishEpochConfirmation(
   wallet: Wallet,
   node: MpcNode,
-  view: ShareEpochState,
+  epochState: ShareEpochState,
   evidence: ShareValidityEvidence,
 ): Promise<void> {
-  const { epoch, commit = '' } = view;
+  const { epoch, commit = '' } = epochState;
   await publishSignedStatement(
     node,
     'confirmed',

@@ -204,8 +204,8 @@ export interface WalletState {
  * @throws QuorateError `epoch-conflict` if every node signed two commit records for one epoch.
  */
 export function computeWalletState(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
-  const known = walletStateCache.get(statements);
-  if (known?.wallet === wallet) return known.view;
+  const cached = walletStateCache.get(statements);
+  if (cached?.wallet === wallet) return cached.view;
   const view = evaluateStatements(wallet, statements);
   walletStateCache.set(statements, { wallet, view });
   return view;
@@ -222,11 +222,14 @@ const walletStateCache = new WeakMap<
 function evaluateStatements(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
-  for (const one of statements) {
-    if (!addVerifiedStatement(wallet, one, epochs)) rejected += 1;
+  for (const statement of statements) {
+    if (!addVerifiedStatement(wallet, statement, epochs)) rejected += 1;
   }
   for (const draft of epochs.values()) finaliseEpoch(wallet, draft);
-  const committed = Math.max(0, ...[...epochs.values()].filter((one) => one.commit !== undefined).map((e) => e.epoch));
+  const committed = Math.max(
+    0,
+    ...[...epochs.values()].filter((statement) => statement.commit !== undefined).map((e) => e.epoch),
+  );
   return { epochs, committed, rejected };
 }
 
@@ -269,17 +272,17 @@ export function createEmptyShareEpochState(epoch: number): ShareEpochState {
  */
 export function buildCommitRecord(
   wallet: Wallet,
-  view: ShareEpochState,
+  epochState: ShareEpochState,
 ): v.InferOutput<typeof EPOCH_COMMIT_STATEMENT_FORMAT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
-  const staged = names.map((node) => ({ node, found: view.staged.get(node) }));
+  const staged = names.map((node) => ({ node, found: epochState.staged.get(node) }));
   const [first] = staged;
-  const [liar] = view.contradicted;
-  if (view.commit === undefined && liar !== undefined) {
+  const [contradictingNode] = epochState.contradicted;
+  if (epochState.commit === undefined && contradictingNode !== undefined) {
     throw epochConflictError(
       wallet,
-      view.epoch,
-      `${liar} has signed two conflicting statements for this key share epoch`,
+      epochState.epoch,
+      `${contradictingNode} has signed two conflicting statements for this key share epoch`,
     );
   }
   if (first?.found === undefined) return undefined;
@@ -292,7 +295,7 @@ export function buildCommitRecord(
         'The key shares in use are unchanged. On every node, choose the same earlier epoch (version of the key shares), with quorate shares revert or quorate shares restore --go-back.';
       throw epochConflictError(
         wallet,
-        view.epoch,
+        epochState.epoch,
         `${node} and ${first.node} did not revert to the same key share epoch`,
         hint,
       );
@@ -301,19 +304,19 @@ export function buildCommitRecord(
       serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header) ||
       found.header.threshold !== wallet.threshold
     ) {
-      const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
+      const difference = found.header.run === first.found.header.run ? 'sets' : 'runs';
       throw epochConflictError(
         wallet,
-        view.epoch,
-        `${node} and ${first.node} stored new shares from different ${what}`,
+        epochState.epoch,
+        `${node} and ${first.node} stored new shares from different ${difference}`,
       );
     }
     if (indices.has(found.header.index))
-      throw epochConflictError(wallet, view.epoch, 'two nodes stored new shares with the same index');
+      throw epochConflictError(wallet, epochState.epoch, 'two nodes stored new shares with the same index');
     indices.add(found.header.index);
     envelopes.push({ node, envelope: found.envelope });
   }
-  return { wallet: wallet.name, epoch: view.epoch, previous: first.found.header.previous, staged: envelopes };
+  return { wallet: wallet.name, epoch: epochState.epoch, previous: first.found.header.previous, staged: envelopes };
 }
 
 interface Staged {
@@ -360,30 +363,30 @@ function newDraft(epoch: number): Draft {
 }
 
 /** Returns a statement's epoch, or undefined if it is malformed or not signed by a pinned node of the wallet. */
-export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedEpochStatement): number | undefined {
-  const subject = readSubject(one);
-  if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return undefined;
-  return isSignedByNode(wallet, EPOCH_STATEMENT_FORMATS[one.kind].format, one, subject.epoch)
+export function getVerifiedStatementEpoch(wallet: Wallet, statement: PublishedEpochStatement): number | undefined {
+  const subject = readSubject(statement);
+  if (subject?.wallet !== wallet.name || (subject.node ?? statement.node) !== statement.node) return undefined;
+  return isSignedByNode(wallet, EPOCH_STATEMENT_FORMATS[statement.kind].format, statement, subject.epoch)
     ? subject.epoch
     : undefined;
 }
 
-function addVerifiedStatement(wallet: Wallet, one: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
-  const epoch = getVerifiedStatementEpoch(wallet, one);
+function addVerifiedStatement(wallet: Wallet, statement: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
+  const epoch = getVerifiedStatementEpoch(wallet, statement);
   if (epoch === undefined) return false;
   const draft = epochs.get(epoch) ?? newDraft(epoch);
   epochs.set(epoch, draft);
-  applyStatement(one, draft);
-  if (one.kind === 'staged' || one.kind === 'commit') draft.record.push(one);
+  applyStatement(statement, draft);
+  if (statement.kind === 'staged' || statement.kind === 'commit') draft.record.push(statement);
   return true;
 }
 
 /** Returns a statement's wallet and epoch, or undefined if it is malformed, which must not block other nodes. */
-function readSubject(one: PublishedEpochStatement): { wallet: string; epoch: number; node?: string } | undefined {
+function readSubject(published: PublishedEpochStatement): { wallet: string; epoch: number; node?: string } | undefined {
   try {
     const statement = parseSignedNodeStatement<(typeof EPOCH_STATEMENT_FORMATS)[EpochStatementType]['schema']>(
-      EPOCH_STATEMENT_FORMATS[one.kind],
-      one,
+      EPOCH_STATEMENT_FORMATS[published.kind],
+      published,
     );
     return 'header' in statement ? statement.header : statement;
   } catch (error) {
@@ -392,12 +395,15 @@ function readSubject(one: PublishedEpochStatement): { wallet: string; epoch: num
   }
 }
 
-function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
-  const { node, text } = one;
-  switch (one.kind) {
+function applyStatement(statement: PublishedEpochStatement, draft: Draft): void {
+  const { node, text } = statement;
+  switch (statement.kind) {
     case 'staged': {
-      const own = draft.stagings.get(node) ?? new Map<string, Staged>();
-      draft.stagings.set(node, own.set(text, parseSignedNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, one)));
+      const nodeStagings = draft.stagings.get(node) ?? new Map<string, Staged>();
+      draft.stagings.set(
+        node,
+        nodeStagings.set(text, parseSignedNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, statement)),
+      );
       return;
     }
     case 'commit':
@@ -405,12 +411,12 @@ function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
       return;
     case 'acknowledged':
       draft.pending.push({
-        commit: parseSignedNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, one).commit,
+        commit: parseSignedNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, statement).commit,
         apply: () => draft.acknowledged.add(node),
       });
       return;
     case 'confirmed': {
-      const { commit, evidence } = parseSignedNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, one);
+      const { commit, evidence } = parseSignedNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, statement);
       const apply = (): void => {
         // Actual evidence takes precedence over a manual decision, in any order of the statements.
         if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
@@ -419,28 +425,29 @@ function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
       return;
     }
     case 'backed-up': {
-      const report = parseSignedNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, one);
+      const report = parseSignedNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, statement);
       const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
       draft.pending.push({ commit: report.commit, apply });
       return;
     }
     case 'readable': {
-      const { sequence, readable } = parseSignedNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, one);
-      const last = draft.readable.get(node)?.sequence ?? 0;
+      const { sequence, readable } = parseSignedNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, statement);
+      const lastSequence = draft.readable.get(node)?.sequence ?? 0;
       // After a store rollback, a node can reuse a sequence number. The loss report then wins.
-      if (sequence > last || (sequence === last && !readable)) draft.readable.set(node, { sequence, readable });
+      if (sequence > lastSequence || (sequence === lastSequence && !readable))
+        draft.readable.set(node, { sequence, readable });
       return;
     }
     case 'abandoned':
     case 'retired':
-      draft[one.kind].add(node);
+      draft[statement.kind].add(node);
   }
 }
 
 function finaliseEpoch(wallet: Wallet, draft: Draft): void {
   const nodes = [...wallet.nodes.keys()].sort();
   const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
-  const decided = [...votes.values()].filter((one) => {
+  const unanimousVotes = [...votes.values()].filter((one) => {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
     // A record that lists other nodes belongs to another wallet with the same name.
     return (
@@ -449,7 +456,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
         .join() === nodes.join()
     );
   });
-  if (decided.length > 1) {
+  if (unanimousVotes.length > 1) {
     throw epochConflictError(
       wallet,
       draft.epoch,
@@ -457,7 +464,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
       'Do not start the MPC nodes: either all their state files were rolled back, or all their signing keys were stolen.',
     );
   }
-  const [vote] = decided;
+  const [vote] = unanimousVotes;
   const record = vote && parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, vote);
   if (vote !== undefined) {
     draft.commit = vote.text;
@@ -465,24 +472,24 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     const hash = sha256OfText(vote.text);
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
-  const named = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));
+  const committedEnvelopes = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));
   for (const [node, stagings] of draft.stagings) {
-    const all = [...stagings.values()];
-    const staged = all.find(({ envelope }) => envelope === named.get(node)) ?? all[0];
+    const candidates = [...stagings.values()];
+    const staged = candidates.find(({ envelope }) => envelope === committedEnvelopes.get(node)) ?? candidates[0];
     if (staged !== undefined) draft.staged.set(node, staged);
   }
   for (const node of nodes) {
-    const several = [draft.stagings, draft.votes].some((signed) => (signed.get(node)?.size ?? 0) > 1);
-    if (several || (draft.abandoned.has(node) && draft.votes.has(node))) draft.contradicted.add(node);
+    const hasSignedSeveral = [draft.stagings, draft.votes].some((signed) => (signed.get(node)?.size ?? 0) > 1);
+    if (hasSignedSeveral || (draft.abandoned.has(node) && draft.votes.has(node))) draft.contradicted.add(node);
   }
 }
 
 function epochConflictError(
   wallet: Wallet,
   epoch: number,
-  what: string,
+  message: string,
   hint = 'The key shares in use are unchanged. Run the MPC protocol again on all nodes, and store the result with quorate shares put without --epoch, which abandons this attempt. ' +
     `To abandon it without new shares, run quorate shares refresh ${wallet.name} --node NODE --abandon ${epoch}.`,
 ): QuorateError {
-  return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, { hint });
+  return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${message}`, { hint });
 }

@@ -45,11 +45,11 @@ export interface NodeStatementFormat<S extends v.GenericSchema> {
  * order, so the same statement always has the same bytes.
  */
 export function serialiseNodeStatement<S extends v.GenericSchema>(
-  kind: NodeStatementFormat<S>,
+  statementFormat: NodeStatementFormat<S>,
   value: v.InferOutput<S>,
 ): string {
-  const result = v.safeParse(kind.schema, value);
-  if (!result.success) throw new QuorateError('bug', `cannot serialise an invalid ${kind.format} statement`);
+  const result = v.safeParse(statementFormat.schema, value);
+  if (!result.success) throw new QuorateError('bug', `cannot serialise an invalid ${statementFormat.format} statement`);
   return JSON.stringify(result.output);
 }
 
@@ -58,14 +58,18 @@ export function serialiseNodeStatement<S extends v.GenericSchema>(
  * @throws QuorateError `statement-invalid`.
  */
 export function parseNodeStatement<S extends v.GenericSchema>(
-  kind: NodeStatementFormat<S>,
+  statementFormat: NodeStatementFormat<S>,
   text: string,
 ): v.InferOutput<S> {
-  const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
+  const result = v.safeParse(v.pipe(v.string(), v.parseJson(), statementFormat.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
-    throw new QuorateError('statement-invalid', `the MPC node's signed data is not in the ${kind.format} format`, {
-      hint: "The node's signed message was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.",
-    });
+    throw new QuorateError(
+      'statement-invalid',
+      `the MPC node's signed data is not in the ${statementFormat.format} format`,
+      {
+        hint: "The node's signed message was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.",
+      },
+    );
   }
   return result.output;
 }
@@ -75,13 +79,13 @@ const parsedStatements = new WeakMap<SignedNodeStatement, { readonly format: str
 
 /** Like `parseNodeStatement`, for a signed statement. The result is cached, and must not be modified. */
 export function parseSignedNodeStatement<S extends v.GenericSchema>(
-  kind: NodeStatementFormat<S>,
+  statementFormat: NodeStatementFormat<S>,
   signed: SignedNodeStatement,
 ): v.InferOutput<S> {
-  const known = parsedStatements.get(signed);
-  if (known?.format === kind.format) return known.value;
-  const value = parseNodeStatement(kind, signed.text);
-  parsedStatements.set(signed, { format: kind.format, value });
+  const cached = parsedStatements.get(signed);
+  if (cached?.format === statementFormat.format) return cached.value;
+  const value = parseNodeStatement(statementFormat, signed.text);
+  parsedStatements.set(signed, { format: statementFormat.format, value });
   return value;
 }
 
@@ -113,10 +117,10 @@ export function isStatementSignedWithKey(
   key: PinnedSigningKey | undefined,
 ): boolean {
   if (key === undefined) return false;
-  const known = signatureResults.get(signed) ?? [];
-  const answer = known.find((one) => one.format === format && one.key === key);
-  if (answer !== undefined) return answer.good;
+  const cached = signatureResults.get(signed) ?? [];
+  const cachedResult = cached.find((one) => one.format === format && one.key === key);
+  if (cachedResult !== undefined) return cachedResult.good;
   const good = isValidNodeSignature(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
-  signatureResults.set(signed, [...known, { format, key, good }]);
+  signatureResults.set(signed, [...cached, { format, key, good }]);
   return good;
 }

@@ -88,15 +88,15 @@ function getKeyScheme(key: KeyObject): SigningScheme {
 const parsedKeys = new Map<PinnedSigningKey, KeyObject>();
 
 function parse(key: PinnedSigningKey): KeyObject | undefined {
-  const known = parsedKeys.get(key);
-  if (known !== undefined) return known;
+  const cached = parsedKeys.get(key);
+  if (cached !== undefined) return cached;
   const parsed = parseRawPublicKey(key, RAW_KEY_BYTES);
   if (parsed === undefined) return undefined;
   try {
     const der = Buffer.concat([SPKI_HEAD[parsed.scheme], parsed.raw]);
-    const made = createPublicKey({ key: der, format: 'der', type: 'spki' });
-    parsedKeys.set(key, made);
-    return made;
+    const publicKey = createPublicKey({ key: der, format: 'der', type: 'spki' });
+    parsedKeys.set(key, publicKey);
+    return publicKey;
   } catch {
     return undefined; // not a point of the curve
   }

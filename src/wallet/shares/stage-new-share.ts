@@ -5,7 +5,7 @@ import {
   abandonShareRefresh,
   findPendingSignedEpoch,
   isRefreshBlockedForNode,
-  hasRunIdentity,
+  identifiesMpcRun,
 } from './abandon-refresh.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
@@ -60,8 +60,8 @@ export const MAX_STORED_SHARE_VERSIONS = 64;
  * @throws QuorateError `epoch-conflict`, `epoch-stale`, `commitment-mismatch`, `share-invalid`, `node-busy`, and as the
  * store does.
  */
-export function stageShare(wallet: Wallet, node: MpcNode, given: NewKeyShare): Promise<Staging> {
-  return node.state.exclusively(() => stageLocked(wallet, node, given));
+export function stageShare(wallet: Wallet, node: MpcNode, newShare: NewKeyShare): Promise<Staging> {
+  return node.state.exclusively(() => stageLocked(wallet, node, newShare));
 }
 
 /**
@@ -81,17 +81,17 @@ export function prepareShareRevert(wallet: Wallet, node: MpcNode, from: number, 
     }
     if ((await findShareLossError(wallet, node, from)) !== undefined) {
       const keys = await node.keys.epochs();
-      const kept = (await node.store.headers())
+      const keptEpochs = (await node.store.headers())
         .map((one) => one.epoch)
         .filter((one) => one < view.committed && keys.includes(one));
       throw new QuorateError('share-undecryptable', `${node.name} no longer has its key share of epoch ${from}`, {
         hint:
-          `This node has ${kept.length === 0 ? 'no earlier epoch' : `these earlier epochs: ${kept.join(', ')}`}. ` +
+          `This node has ${keptEpochs.length === 0 ? 'no earlier epoch' : `these earlier epochs: ${keptEpochs.join(', ')}`}. ` +
           `With a backup of key share epoch ${from}, use quorate shares restore --go-back on this node.`,
       });
     }
-    return withDecryptedShare(wallet, node, from, (own) =>
-      stageLocked(wallet, node, { ...buildShareForRollback(own), epoch }),
+    return withDecryptedShare(wallet, node, from, (decrypted) =>
+      stageLocked(wallet, node, { ...buildShareForRollback(decrypted), epoch }),
     );
   });
 }
@@ -105,31 +105,36 @@ export async function moveShareToLaterEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
 ): Promise<number | undefined> {
-  const open = [...view.epochs.values()]
-    .filter(({ epoch }) => epoch > view.committed)
+  const openEpochs = [...walletState.epochs.values()]
+    .filter(({ epoch }) => epoch > walletState.committed)
     .toSorted((a, b) => b.epoch - a.epoch);
-  const [last] = open;
-  if (last === undefined || hasRefreshFailed(last) || last.staged.has(node.name)) return undefined;
-  if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
-  if (findPendingSignedEpoch(node.name, state, view) !== undefined) return undefined;
-  const sets = new Set([...last.staged.values()].map(({ header }) => serialiseCommonShareFields(header)));
-  const own = open
+  const [latestEpoch] = openEpochs;
+  if (latestEpoch === undefined || hasRefreshFailed(latestEpoch) || latestEpoch.staged.has(node.name)) return undefined;
+  if (latestEpoch.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
+  if (findPendingSignedEpoch(node.name, state, walletState) !== undefined) return undefined;
+  const commonFieldSets = new Set(
+    [...latestEpoch.staged.values()].map(({ header }) => serialiseCommonShareFields(header)),
+  );
+  const ownHeader = openEpochs
     .filter(({ abandoned }) => !abandoned.has(node.name))
     .map(({ staged }) => staged.get(node.name)?.header)
-    .find((header) => header !== undefined && sets.size === 1 && sets.has(serialiseCommonShareFields(header)));
+    .find(
+      (header) =>
+        header !== undefined && commonFieldSets.size === 1 && commonFieldSets.has(serialiseCommonShareFields(header)),
+    );
   if (
-    own?.previous !== view.committed ||
-    !hasRunIdentity(own) ||
-    (await findShareLossError(wallet, node, own.epoch)) !== undefined
+    ownHeader?.previous !== walletState.committed ||
+    !identifiesMpcRun(ownHeader) ||
+    (await findShareLossError(wallet, node, ownHeader.epoch)) !== undefined
   )
     return undefined;
-  const { hash: _, ...header } = own;
-  await withDecryptedShare(wallet, node, own.epoch, ({ share }) =>
-    storeShare(wallet, node, view, { ...header, epoch: last.epoch }, share),
+  const { hash: _, ...header } = ownHeader;
+  await withDecryptedShare(wallet, node, ownHeader.epoch, ({ share }) =>
+    storeShare(wallet, node, walletState, { ...header, epoch: latestEpoch.epoch }, share),
   );
-  return last.epoch;
+  return latestEpoch.epoch;
 }
 
 /** Returns an earlier epoch's share in the form needed to stage it again. */
@@ -139,39 +144,39 @@ export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
 }
 
-async function stageLocked(wallet: Wallet, node: MpcNode, given: NewKeyShare): Promise<Staging> {
-  assertShareSize(given.share);
-  const { state: before, view } = await readNodeWalletState(wallet, node);
-  const headerAt = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
+async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare): Promise<Staging> {
+  assertShareSize(newShare.share);
+  const { state: localState, view } = await readNodeWalletState(wallet, node);
+  const buildHeader = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
     wallet: wallet.name,
     node: node.name,
     epoch,
     previous,
-    scheme: given.scheme,
+    scheme: newShare.scheme,
     threshold: wallet.threshold,
-    index: given.index,
-    commitment: [...given.commitment],
-    ...omitUndefined({ run: given.run, from: given.from }),
+    index: newShare.index,
+    commitment: [...newShare.commitment],
+    ...omitUndefined({ run: newShare.run, from: newShare.from }),
   });
-  const commitment = await verifyShareCommitment(headerAt(1), given.share);
+  const commitment = await verifyShareCommitment(buildHeader(1), newShare.share);
   const isStored = async (epoch: number): Promise<boolean> =>
     (await findShareLossError(wallet, node, epoch)) === undefined &&
-    withDecryptedShare(wallet, node, epoch, (own) =>
-      isSameShare(own, headerAt(epoch, own.header.previous), given.share),
+    withDecryptedShare(wallet, node, epoch, (decrypted) =>
+      isSameShare(decrypted, buildHeader(epoch, decrypted.header.previous), newShare.share),
     );
-  if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
+  if (newShare.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }
-  const epoch = given.epoch ?? (await chooseEpoch(wallet, node, before, view, headerAt, isStored));
-  const header = headerAt(epoch);
-  await assertStageable(wallet, node, before, view, epoch);
+  const epoch = newShare.epoch ?? (await chooseEpoch(wallet, node, localState, view, buildHeader, isStored));
+  const header = buildHeader(epoch);
+  await assertStageable(wallet, node, localState, view, epoch);
   await assertSameWalletKey(wallet, view, header);
-  if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: given.share });
-  await leaveLostEpoch(wallet, node, before, view);
-  if (given.epoch === undefined) assertNoOpenVote(wallet, node, before, view, epoch);
-  await storeShare(wallet, node, view, header, given.share);
+  if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: newShare.share });
+  await leaveLostEpoch(wallet, node, localState, view);
+  if (newShare.epoch === undefined) assertNoOpenVote(wallet, node, localState, view, epoch);
+  await storeShare(wallet, node, view, header, newShare.share);
   // Abandon only after storing, so that a node that sees the abandonment also sees the epoch to move its share to.
-  if (given.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
+  if (newShare.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
   return { epoch, commitment };
 }
 
@@ -180,31 +185,33 @@ async function chooseEpoch(
   wallet: Wallet,
   node: MpcNode,
   { decided }: MpcNodeLocalState,
-  view: WalletState,
-  headerAt: (epoch: number) => Omit<ShareHeader, 'hash'>,
+  walletState: WalletState,
+  buildHeader: (epoch: number) => Omit<ShareHeader, 'hash'>,
   isStored: (epoch: number) => Promise<boolean>,
 ): Promise<number> {
-  const held = await listStoredShareVersions(node);
-  const stored = (await node.store.headers()).map(({ epoch }) => epoch);
-  const lowest = Math.max(
-    view.committed + 1,
+  const localEpochs = await listStoredShareVersions(node);
+  const storedEpochs = (await node.store.headers()).map(({ epoch }) => epoch);
+  const lowestEpoch = Math.max(
+    walletState.committed + 1,
     lastFormerEpoch(wallet) + 1,
-    ...stored,
+    ...storedEpochs,
     (decided?.epoch ?? 0) + (decided?.decision === 'abandoned' ? 1 : 0),
   );
-  const numbers = [...new Set([...view.epochs.keys(), ...held])].filter((one) => one >= lowest).sort((a, b) => a - b);
-  for (const epoch of numbers) {
-    const known = view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch);
-    const set = serialiseCommonShareFields(headerAt(epoch));
+  const candidateEpochs = [...new Set([...walletState.epochs.keys(), ...localEpochs])]
+    .filter((one) => one >= lowestEpoch)
+    .sort((a, b) => a - b);
+  for (const epoch of candidateEpochs) {
+    const epochState = walletState.epochs.get(epoch) ?? createEmptyShareEpochState(epoch);
+    const commonFields = serialiseCommonShareFields(buildHeader(epoch));
     if (
-      hasRefreshFailed(known) ||
-      [...known.staged.values()].some(({ header }) => serialiseCommonShareFields(header) !== set)
+      hasRefreshFailed(epochState) ||
+      [...epochState.staged.values()].some(({ header }) => serialiseCommonShareFields(header) !== commonFields)
     )
       continue;
-    const isUsed = stored.includes(epoch) || known.staged.has(node.name) || decided?.epoch === epoch;
+    const isUsed = storedEpochs.includes(epoch) || epochState.staged.has(node.name) || decided?.epoch === epoch;
     if (!isUsed || (await isStored(epoch))) return epoch;
   }
-  return Math.max(lowest - 1, decided?.epoch ?? 0, ...numbers, ...stored) + 1;
+  return Math.max(lowestEpoch - 1, decided?.epoch ?? 0, ...candidateEpochs, ...storedEpochs) + 1;
 }
 
 function lastFormerEpoch({ formerKeys = [] }: Wallet): number {
@@ -215,27 +222,27 @@ async function assertStageable(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
   epoch: number,
 ): Promise<void> {
-  const current = view.epochs.get(view.committed);
+  const current = walletState.epochs.get(walletState.committed);
   if (
     current !== undefined &&
-    view.committed > state.committed &&
+    walletState.committed > state.committed &&
     (await findShareLossError(wallet, node, current)) === undefined
   ) {
-    const first = `quorate shares refresh ${wallet.name} --node ${node.name}`;
+    const refreshCommand = `quorate shares refresh ${wallet.name} --node ${node.name}`;
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `this node has not started using its key share of epoch ${view.committed} yet: run ${first}`,
+      `this node has not started using its key share of epoch ${walletState.committed} yet: run ${refreshCommand}`,
     );
   }
-  if (epoch <= view.committed)
+  if (epoch <= walletState.committed)
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `all nodes have already approved key share epoch ${view.committed}; new shares need a higher epoch number`,
+      `all nodes have already approved key share epoch ${walletState.committed}; new shares need a higher epoch number`,
     );
   if (epoch <= lastFormerEpoch(wallet)) {
     throw shareRefreshConflictError(
@@ -247,7 +254,7 @@ async function assertStageable(
   if ((state.decided?.epoch ?? 0) > epoch)
     throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
-  if (isAbandoned || hasRefreshFailed(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
+  if (isAbandoned || hasRefreshFailed(walletState.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
@@ -263,10 +270,10 @@ async function leaveLostEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
 ): Promise<void> {
-  const current = view.epochs.get(view.committed);
-  if (current === undefined || view.committed <= state.committed) return;
+  const current = walletState.epochs.get(walletState.committed);
+  if (current === undefined || walletState.committed <= state.committed) return;
   await reportShareLostOrRestored(wallet, node, current, false);
   await saveCommittedEpoch(wallet, node, current);
 }
@@ -275,39 +282,44 @@ function assertNoOpenVote(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
-  view: WalletState,
+  walletState: WalletState,
   epoch: number,
 ): void {
-  const open = findPendingSignedEpoch(node.name, state, view);
-  if (open === undefined || open >= epoch || open <= view.committed) return;
+  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
+  if (pendingEpoch === undefined || pendingEpoch >= epoch || pendingEpoch <= walletState.committed) return;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: an earlier share refresh (to key share epoch ${open}) is unfinished, and this node has already approved it`,
+    `${wallet.name}: an earlier share refresh (to key share epoch ${pendingEpoch}) is unfinished, and this node has already approved it`,
     {
-      hint: `To finish the earlier refresh, run quorate shares refresh on all nodes. To cancel it, add --abandon ${open} on a node that has not approved its shares yet.`,
+      hint: `To finish the earlier refresh, run quorate shares refresh on all nodes. To cancel it, add --abandon ${pendingEpoch} on a node that has not approved its shares yet.`,
     },
   );
 }
 
 /** Abandons earlier open attempts, which would keep the node waiting for shares that will never arrive. */
-async function abandonEarlierAttempts(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
+async function abandonEarlierAttempts(
+  wallet: Wallet,
+  node: MpcNode,
+  walletState: WalletState,
+  epoch: number,
+): Promise<void> {
   const state = await requireNodeState(node);
-  const earlier = [...view.epochs.values()]
-    .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
+  const earlierAttempts = [...walletState.epochs.values()]
+    .filter((one) => one.epoch > Math.max(walletState.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
     .filter(
       (one) =>
         one.staged.has(node.name) &&
         !one.votes.has(node.name) &&
-        !isRefreshBlockedForNode(one, node.name, view.committed),
+        !isRefreshBlockedForNode(one, node.name, walletState.committed),
     )
     .toSorted((a, b) => a.epoch - b.epoch);
-  for (const one of earlier) await abandonShareRefresh(wallet, node, view, one.epoch);
+  for (const one of earlierAttempts) await abandonShareRefresh(wallet, node, walletState, one.epoch);
 }
 
 async function storeShare(
   wallet: Wallet,
   node: MpcNode,
-  view: WalletState,
+  walletState: WalletState,
   header: Omit<ShareHeader, 'hash'>,
   share: Uint8Array,
 ): Promise<void> {
@@ -315,7 +327,7 @@ async function storeShare(
   if ((await readEncryptedNodeShare(wallet, node, epoch)) === undefined) {
     if (
       (await requireNodeState(node)).decided?.epoch === epoch ||
-      view.epochs.get(epoch)?.staged.has(node.name) === true
+      walletState.epochs.get(epoch)?.staged.has(node.name) === true
     ) {
       // Encrypting again would produce a different envelope from the one announced to the other nodes.
       throw shareRefreshConflictError(
@@ -331,8 +343,8 @@ async function storeShare(
       await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
     );
   }
-  const staged = await withDecryptedShare(wallet, node, epoch, (own) => {
-    if (isSameShare(own, header, share)) return { header: own.header, envelope: own.envelope };
+  const staged = await withDecryptedShare(wallet, node, epoch, (decrypted) => {
+    if (isSameShare(decrypted, header, share)) return { header: decrypted.header, envelope: decrypted.envelope };
     throw new QuorateError(
       'epoch-conflict',
       `${wallet.name}, epoch ${epoch}: this node has already stored a different share for this epoch`,
@@ -362,8 +374,9 @@ async function assertBelowEpochLimit(
   );
 }
 
-function isSameShare(own: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
+function isSameShare(decrypted: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
   const sameHeader =
-    serialiseCommonShareFields(own.header) === serialiseCommonShareFields(header) && own.header.index === header.index;
-  return sameHeader && own.share.length === share.length && timingSafeEqual(own.share, share);
+    serialiseCommonShareFields(decrypted.header) === serialiseCommonShareFields(header) &&
+    decrypted.header.index === header.index;
+  return sameHeader && decrypted.share.length === share.length && timingSafeEqual(decrypted.share, share);
 }

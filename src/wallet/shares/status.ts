@@ -68,86 +68,98 @@ const NO_ANOMALIES: NodeKvStoreAnomalies = { rolledBack: [], unknownSigners: [] 
 /**
  * Returns a view in which the share of a node with a rolled-back store counts as lost, until the node reports again.
  */
-export function treatRollbacksAsShareLoss(view: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
-  const current = view.epochs.get(view.committed);
-  if (current === undefined) return view;
-  const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
-  const readable = new Map([...current.readable, ...doubts.filter(([node]) => !isShareLost(current, node))]);
-  return { ...view, epochs: new Map(view.epochs).set(current.epoch, { ...current, readable }) };
+export function treatRollbacksAsShareLoss(walletState: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
+  const current = walletState.epochs.get(walletState.committed);
+  if (current === undefined) return walletState;
+  const assumedLosses = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
+  const readable = new Map([...current.readable, ...assumedLosses.filter(([node]) => !isShareLost(current, node))]);
+  return { ...walletState, epochs: new Map(walletState.epochs).set(current.epoch, { ...current, readable }) };
 }
 
-export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs = NO_ANOMALIES): WalletStatus {
-  const view = treatRollbacksAsShareLoss(stated, signs);
-  const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
-  const current = view.epochs.get(view.committed);
-  const next = epochs.find((one) => one.epoch > view.committed && !hasRefreshFailed(one) && one.staged.size > 0)?.epoch;
-  const where = (has: (epoch: ShareEpochState) => boolean): readonly number[] =>
-    epochs.filter(has).map(({ epoch }) => epoch);
+export function computeWalletStatus(
+  wallet: Wallet,
+  reportedState: WalletState,
+  anomalies = NO_ANOMALIES,
+): WalletStatus {
+  const walletState = treatRollbacksAsShareLoss(reportedState, anomalies);
+  const epochs = [...walletState.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
+  const current = walletState.epochs.get(walletState.committed);
+  const next = epochs.find(
+    (one) => one.epoch > walletState.committed && !hasRefreshFailed(one) && one.staged.size > 0,
+  )?.epoch;
+  const listEpochsWhere = (predicate: (epoch: ShareEpochState) => boolean): readonly number[] =>
+    epochs.filter(predicate).map(({ epoch }) => epoch);
   const [staged] = current?.staged.values() ?? [];
   return {
-    committed: view.committed,
-    settled: current !== undefined && next === undefined && isSettled(wallet, view, current),
-    ...omitUndefined({ next, kept: findKeptEpochRange(wallet, view), publicKey: staged?.header.commitment[0] }),
+    committed: walletState.committed,
+    settled: current !== undefined && next === undefined && isSettled(wallet, walletState, current),
+    ...omitUndefined({ next, kept: findKeptEpochRange(wallet, walletState), publicKey: staged?.header.commitment[0] }),
     nodes: [...wallet.nodes.keys()].sort().map((node) => ({
       node,
-      staged: where((one) => one.staged.has(node)),
-      signed: where((one) => one.votes.has(node)),
-      acknowledged: where((one) => one.acknowledged.has(node) && !isShareLost(one, node)),
-      backedUp: where((one) => one.backups.has(node)),
-      confirmed: where((one) => one.confirmed.has(node)),
-      retired: where((one) => one.retired.has(node)),
-      abandoned: where((one) => one.abandoned.has(node)),
-      lost: where((one) => isShareLost(one, node)),
-      contradicted: where((one) => one.contradicted.has(node)),
+      staged: listEpochsWhere((one) => one.staged.has(node)),
+      signed: listEpochsWhere((one) => one.votes.has(node)),
+      acknowledged: listEpochsWhere((one) => one.acknowledged.has(node) && !isShareLost(one, node)),
+      backedUp: listEpochsWhere((one) => one.backups.has(node)),
+      confirmed: listEpochsWhere((one) => one.confirmed.has(node)),
+      retired: listEpochsWhere((one) => one.retired.has(node)),
+      abandoned: listEpochsWhere((one) => one.abandoned.has(node)),
+      lost: listEpochsWhere((one) => isShareLost(one, node)),
+      contradicted: listEpochsWhere((one) => one.contradicted.has(node)),
       ...omitUndefined({ evidence: current?.confirmed.get(node) }),
     })),
-    advice: [...listKvStoreAnomalyWarnings(wallet, stated, signs), ...listWalletStatusWarnings(wallet, stated)],
+    advice: [
+      ...listKvStoreAnomalyWarnings(wallet, reportedState, anomalies),
+      ...listWalletStatusWarnings(wallet, reportedState),
+    ],
   };
 }
 
-function isSettled(wallet: Wallet, view: WalletState, current: ShareEpochState): boolean {
-  if (findPendingRefreshPhase(wallet, view, current) !== undefined) return false;
+function isSettled(wallet: Wallet, walletState: WalletState, current: ShareEpochState): boolean {
+  if (findPendingRefreshPhase(wallet, walletState, current) !== undefined) return false;
   const isBlocked =
-    listNodesWithLostShare(wallet, current).length > 0 || listUnconfirmedNodes(wallet, view, current).length > 0;
-  return isBlocked || listNodesKeepingPreviousShare(wallet, view, current).length === 0;
+    listNodesWithLostShare(wallet, current).length > 0 || listUnconfirmedNodes(wallet, walletState, current).length > 0;
+  return isBlocked || listNodesKeepingPreviousShare(wallet, walletState, current).length === 0;
 }
 
-function findKeptEpochRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
-  const current = view.epochs.get(view.committed);
+function findKeptEpochRange(wallet: Wallet, walletState: WalletState): WalletStatus['kept'] {
+  const current = walletState.epochs.get(walletState.committed);
   if (current === undefined) return undefined;
   const lastRetired = (node: string): number =>
-    Math.max(0, ...[...view.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch));
-  const keeping = listNodesKeepingPreviousShare(wallet, view, current);
-  if (keeping.length === 0) return undefined;
-  return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
+    Math.max(
+      0,
+      ...[...walletState.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch),
+    );
+  const nodesKeepingShare = listNodesKeepingPreviousShare(wallet, walletState, current);
+  if (nodesKeepingShare.length === 0) return undefined;
+  return { first: Math.min(...nodesKeepingShare.map(lastRetired)) + 1, last: current.previous };
 }
 
 export function listKvStoreAnomalyWarnings(
   wallet: Wallet,
   { epochs, committed }: WalletState,
-  signs: NodeKvStoreAnomalies,
+  anomalies: NodeKvStoreAnomalies,
 ): WalletStatusWarning[] {
   const current = epochs.get(committed);
-  const unreported = signs.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
+  const unreported = anomalies.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
   return [
     ...unreported.map((node): WalletStatusWarning => {
       const text = `The KV store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
-    ...signs.unknownSigners.map((node): WalletStatusWarning => {
+    ...anomalies.unknownSigners.map((node): WalletStatusWarning => {
       const text = `${node}'s signed statements do not match its signing key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
 }
 
-export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): WalletStatusWarning[] {
-  const current = view.epochs.get(view.committed);
-  if (current === undefined) return listSplitRefreshWarnings(wallet, view);
+export function listWalletStatusWarnings(wallet: Wallet, walletState: WalletState): WalletStatusWarning[] {
+  const current = walletState.epochs.get(walletState.committed);
+  if (current === undefined) return listSplitRefreshWarnings(wallet, walletState);
   const { epoch } = current;
-  const kept = findKeptEpochRange(wallet, view);
+  const kept = findKeptEpochRange(wallet, walletState);
   const lost = listNodesWithLostShare(wallet, current);
-  const missing = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
+  const nodesWithoutBackup = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
   const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
     if (evidence.type !== 'decision') return [];
     const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without a test signature, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
@@ -158,26 +170,26 @@ export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): Wal
       const text = `${node} cannot read its share of epoch ${epoch}. ${describeRecoveryStep(wallet, current, node, kept?.last)}`;
       return { code: 'share-lost', severity: 'wrong', text };
     }),
-    ...missing.map((node): WalletStatusWarning => {
-      const other = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
-      const text = `${node} has no backup of epoch ${epoch}${other}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
+    ...nodesWithoutBackup.map((node): WalletStatusWarning => {
+      const custodianNote = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
+      const text = `${node} has no backup of epoch ${epoch}${custodianNote}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
     }),
-    ...(kept === undefined ? [] : [buildOldSharesWarning(wallet, view, current, kept)]),
+    ...(kept === undefined ? [] : [buildOldSharesWarning(wallet, walletState, current, kept)]),
     ...decisions,
-    ...listSplitRefreshWarnings(wallet, view),
+    ...listSplitRefreshWarnings(wallet, walletState),
   ];
 }
 
 /** Warns if every node has staged a share but no epoch has all of them: the nodes would wait for each other forever. */
 function listSplitRefreshWarnings(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
-  const open = [...epochs.values()].filter(
+  const openEpochs = [...epochs.values()].filter(
     (one) => one.epoch > committed && !hasRefreshFailed(one) && one.staged.size > 0,
   );
-  const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
-  if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
-  const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
-  const text = `The nodes stored new shares under different epochs (${numbers.join(' and ')}). Run the refresh again on all nodes, and give quorate shares put the same --run value on each.`;
+  const allStaged = [...wallet.nodes.keys()].every((node) => openEpochs.some(({ staged }) => staged.has(node)));
+  if (!allStaged || openEpochs.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
+  const epochNumbers = openEpochs.map(({ epoch }) => epoch).sort((a, b) => a - b);
+  const text = `The nodes stored new shares under different epochs (${epochNumbers.join(' and ')}). Run the refresh again on all nodes, and give quorate shares put the same --run value on each.`;
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
@@ -205,15 +217,15 @@ function describeRecoveryStep(
 
 function buildOldSharesWarning(
   wallet: Wallet,
-  view: WalletState,
+  walletState: WalletState,
   current: ShareEpochState,
   { first, last }: NonNullable<WalletStatus['kept']>,
 ): WalletStatusWarning {
-  const which =
+  const subject =
     first < last
       ? `The old key shares of epochs ${first} to ${last} are still stored, and`
       : `The old key shares of epoch ${last} are still stored, and`;
-  const unconfirmed = listUnconfirmedNodes(wallet, view, current);
+  const unconfirmed = listUnconfirmedNodes(wallet, walletState, current);
   const isBlocked =
     listNodesWithLostShare(wallet, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
@@ -224,5 +236,5 @@ function buildOldSharesWarning(
       : current.confirmed.size > 0
         ? `Key share epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
         : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
-  return { code: 'epoch-kept', severity: 'open', text: `${which} can still reconstruct the key. ${step}` };
+  return { code: 'epoch-kept', severity: 'open', text: `${subject} can still reconstruct the key. ${step}` };
 }

@@ -45,14 +45,14 @@ export async function withDecryptedShare<T>(
   wallet: Wallet,
   node: MpcNode,
   epoch: number | ShareEpochState,
-  use: (own: DecryptedNodeShare) => T | Promise<T>,
+  use: (decrypted: DecryptedNodeShare) => T | Promise<T>,
 ): Promise<T> {
-  const number = typeof epoch === 'number' ? epoch : epoch.epoch;
-  const envelope = await readEncryptedNodeShare(wallet, node, number);
-  const opener = await node.keys.opener(number);
-  if (envelope === undefined || opener === undefined) {
-    const what = envelope === undefined ? 'share in its KV store' : 'private key';
-    throw new QuorateError('share-undecryptable', `${node.name} has no ${what} for epoch ${number}`, {
+  const epochNumber = typeof epoch === 'number' ? epoch : epoch.epoch;
+  const envelope = await readEncryptedNodeShare(wallet, node, epochNumber);
+  const decryptor = await node.keys.opener(epochNumber);
+  if (envelope === undefined || decryptor === undefined) {
+    const missingItem = envelope === undefined ? 'share in its KV store' : 'private key';
+    throw new QuorateError('share-undecryptable', `${node.name} has no ${missingItem} for epoch ${epochNumber}`, {
       hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
     });
   }
@@ -60,11 +60,11 @@ export async function withDecryptedShare<T>(
   if (typeof epoch !== 'number' && !isApprovedShare(wallet, epoch, envelope, header)) {
     throw shareRefreshConflictError(
       wallet,
-      number,
+      epochNumber,
       `the stored share of ${node.name} is not the one that all nodes approved`,
     );
   }
-  const salted = await decryptSaltedShare(envelope, opener);
+  const salted = await decryptSaltedShare(envelope, decryptor);
   try {
     return await use({
       header,
@@ -123,10 +123,10 @@ export function isApprovedShare(
   header: ShareHeader,
 ): boolean {
   if (epoch.commit === undefined) return true;
-  const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
+  const committedEnvelopeHash = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
     ({ node }) => node === envelope.node,
   )?.envelope;
-  if (named === sha256OfText(envelope.text)) return true;
+  if (committedEnvelopeHash === sha256OfText(envelope.text)) return true;
   return isDeepStrictEqual(findCommittedShareHeader(wallet, epoch, envelope.node), header);
 }
 
@@ -137,9 +137,10 @@ export function findCommittedShareHeader(
   node: string,
 ): ShareHeader | undefined {
   try {
-    const restated = buildCommitRecord(wallet, epoch);
+    const rebuiltRecord = buildCommitRecord(wallet, epoch);
     const matches =
-      restated !== undefined && serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, restated) === epoch.commit;
+      rebuiltRecord !== undefined &&
+      serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, rebuiltRecord) === epoch.commit;
     return matches ? epoch.staged.get(node)?.header : undefined;
   } catch (error) {
     if (isQuorateError(error, 'epoch-conflict')) return undefined;
@@ -156,11 +157,11 @@ export async function readEncryptedNodeShare(
   node: MpcNode,
   epoch: number,
 ): Promise<SignedNodeStatement | undefined> {
-  const [one] = await node.store.envelopes([epoch]);
-  if (one === undefined) return undefined;
-  const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, one);
-  const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
-  if (isOwn && isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch)) return one;
+  const [envelope] = await node.store.envelopes([epoch]);
+  if (envelope === undefined) return undefined;
+  const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
+  const belongsToNode = envelope.node === node.name && header.node === node.name && header.wallet === wallet.name;
+  if (belongsToNode && isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, envelope, epoch)) return envelope;
   throw new QuorateError('statement-invalid', `${node.name}'s stored share was not signed by ${node.name}`, {
     hint: 'Do not start the node: another client wrote this share. Find out who can write to the KV store.',
   });
@@ -204,17 +205,17 @@ export async function publishShareAcknowledgement(
 export async function reportShareLostOrRestored(
   wallet: Wallet,
   node: MpcNode,
-  view: ShareEpochState,
+  epochState: ShareEpochState,
   readable: boolean,
 ): Promise<boolean> {
-  if (isShareLost(view, node.name) !== readable) return false;
-  const sequence = (view.readable.get(node.name)?.sequence ?? 0) + 1;
+  if (isShareLost(epochState, node.name) !== readable) return false;
+  const sequence = (epochState.readable.get(node.name)?.sequence ?? 0) + 1;
   await publishSignedStatement(
     node,
     'readable',
     serialiseNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, {
       wallet: wallet.name,
-      epoch: view.epoch,
+      epoch: epochState.epoch,
       sequence,
       readable,
     }),
@@ -227,10 +228,10 @@ async function recoveryHint(
   wallet: Wallet,
   node: MpcNode,
   epoch: number | ShareEpochState,
-  inStore: boolean,
+  isEnvelopeMissing: boolean,
 ): Promise<string> {
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;
-  const ways = [
+  const recoveryOptions = [
     ...(wallet.backups?.has(node.name) === true
       ? [
           "Restore the node's backup of this epoch (version of the key shares) with quorate shares restore. If there is only an older backup, add --go-back.",
@@ -243,10 +244,10 @@ async function recoveryHint(
       ? ['The other nodes can still sign, and can give this node a new share in the next share refresh.']
       : []),
   ];
-  const copy = inStore
+  const firstStep = isEnvelopeMissing
     ? 'Recover the share from a cluster snapshot taken after the last refresh, or with kv undelete if it was deleted.'
     : "Check --home: the key that decrypts this share exists only in the MPC node's folder or HSM.";
-  const final =
+  const lastResortWarning =
     'This wallet needs all its nodes: without this share or a backup of it, the key is lost. Delete nothing.';
-  return [copy, ...(ways.length === 0 ? [final] : ways)].join(' ');
+  return [firstStep, ...(recoveryOptions.length === 0 ? [lastResortWarning] : recoveryOptions)].join(' ');
 }

@@ -27,12 +27,12 @@ export interface CollectedSignedStatements {
 /** Reads and merges the statements of all KV stores. They contain no secrets. */
 export async function collectSignedStatements(
   wallet: Wallet,
-  reached: readonly MpcNodeKvStoreConnection[],
+  connections: readonly MpcNodeKvStoreConnection[],
 ): Promise<CollectedSignedStatements> {
   const faults = new Map<string, Error>();
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
   await Promise.all(
-    reached.map(async ({ node, store, fault }) => {
+    connections.map(async ({ node, store, fault }) => {
       if (store === undefined) {
         faults.set(node, fault ?? new Error(`${node}'s KV store is unreachable`));
         return;
@@ -46,7 +46,7 @@ export async function collectSignedStatements(
   );
   const statements = mergeSignedStatements(wallet, ...lists.values());
   const lacks = new Map(
-    reached.map(({ node }) => {
+    connections.map(({ node }) => {
       const list = lists.get(node);
       return [
         node,
@@ -104,24 +104,24 @@ export function findKvStoreAnomalies(
  */
 export async function syncSignedStatements(
   wallet: Wallet,
-  reached: readonly MpcNodeKvStoreConnection[],
+  connections: readonly MpcNodeKvStoreConnection[],
   check?: (statements: readonly PublishedEpochStatement[]) => Promise<void>,
 ): Promise<CollectedSignedStatements & { readonly carried: number }> {
-  const gathered = await collectSignedStatements(wallet, reached);
-  await check?.(gathered.statements);
-  const faults = new Map(gathered.faults);
+  const collected = await collectSignedStatements(wallet, connections);
+  await check?.(collected.statements);
+  const faults = new Map(collected.faults);
   let carried = 0;
   await Promise.all(
-    reached.map(async ({ node, store }) => {
-      const lacks = gathered.lacks.get(node) ?? 0;
-      if (store === undefined || faults.has(node) || lacks === 0) return;
+    connections.map(async ({ node, store }) => {
+      const missingCount = collected.lacks.get(node) ?? 0;
+      if (store === undefined || faults.has(node) || missingCount === 0) return;
       try {
-        await store.publish(selectSignedStatementsToCopy(node, gathered.statements));
-        carried += lacks;
+        await store.publish(selectSignedStatementsToCopy(node, collected.statements));
+        carried += missingCount;
       } catch (error) {
         faults.set(node, error instanceof Error ? error : new Error(`cannot write to ${node}'s KV store`));
       }
     }),
   );
-  return { ...gathered, faults, carried };
+  return { ...collected, faults, carried };
 }

@@ -31,8 +31,10 @@ const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
 
 /** Returns the algorithm under which `signature` is valid for the message and public key, all in hexadecimal. */
 export function findAlgorithmThatVerifies(signature: string, message: string, key: string): Algorithm | undefined {
-  const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
-  return ALGORITHMS.find(([, verify]) => tryVerify(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
+  const decodeHex = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
+  return ALGORITHMS.find(([, verify]) =>
+    tryVerify(() => verify(decodeHex(signature), decodeHex(message), decodeHex(key))),
+  )?.[0];
 }
 
 /** Returns false if `verify` throws, as the library does for a signature or key of another algorithm's length. */

@@ -53,7 +53,7 @@ export type CommitmentChecker = (
 export async function verifyWallet(
   wallet: Wallet,
   stores: readonly MpcNodeKvStoreContents[],
-  checkPublic: CommitmentChecker,
+  checkCommitment: CommitmentChecker,
 ): Promise<readonly WalletFinding[]> {
   const findings: WalletFinding[] = [];
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
@@ -64,23 +64,24 @@ export async function verifyWallet(
       findings.push({ verdict, node, text: `cannot read its KV store: ${statements.message}` });
     } else lists.set(node, statements);
   }
-  const all = mergeSignedStatements(wallet, ...lists.values());
-  const view = runCheck(findings, () => computeWalletState(wallet, all));
-  if (view === undefined) return findings;
-  findings.push(...storeFindings(wallet, lists, all));
-  const epochs = listRelevantEpochs(view);
-  for (const epoch of view.epochs.values()) {
-    if (epochs.includes(epoch) || epoch.epoch > view.committed) findings.push(...listContradictionFindings(epoch));
+  const merged = mergeSignedStatements(wallet, ...lists.values());
+  const walletState = runCheck(findings, () => computeWalletState(wallet, merged));
+  if (walletState === undefined) return findings;
+  findings.push(...storeFindings(wallet, lists, merged));
+  const epochs = listRelevantEpochs(walletState);
+  for (const epoch of walletState.epochs.values()) {
+    if (epochs.includes(epoch) || epoch.epoch > walletState.committed)
+      findings.push(...listContradictionFindings(epoch));
   }
-  if (view.committed === 0) findings.push({ verdict: 'open', text: 'no epoch is committed' });
+  if (walletState.committed === 0) findings.push({ verdict: 'open', text: 'no epoch is committed' });
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
-    findings.push(...epochFindings(wallet, view, epoch));
+    findings.push(...epochFindings(wallet, walletState, epoch));
     const headers = [...epoch.staged.values()].map(({ header }) => header);
-    const key = await checkEpochCommitment(findings, epoch, headers, checkPublic);
+    const key = await checkEpochCommitment(findings, epoch, headers, checkCommitment);
     if (key !== undefined) keys.set(epoch.epoch, key);
-    const named = headers[0]?.commitment[0];
-    if (named !== undefined && !isSamePublicKey(named, wallet.publicKey ?? named)) {
+    const declaredKey = headers[0]?.commitment[0];
+    if (declaredKey !== undefined && !isSamePublicKey(declaredKey, wallet.publicKey ?? declaredKey)) {
       findings.push({
         verdict: 'wrong',
         epoch: epoch.epoch,
@@ -95,30 +96,30 @@ export async function verifyWallet(
     });
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
-  findings.push(...backupFindings(wallet, view));
+  findings.push(...backupFindings(wallet, walletState));
   // Report a rollback only for stores whose envelopes could not be read: the others were checked directly above.
   // Statements from unknown signers were also reported above.
-  const rolledBack = findKvStoreAnomalies(wallet, { statements: all, lists }).rolledBack.filter((name) =>
+  const rolledBack = findKvStoreAnomalies(wallet, { statements: merged, lists }).rolledBack.filter((name) =>
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );
-  const signs = { rolledBack, unknownSigners: [] };
+  const anomalies = { rolledBack, unknownSigners: [] };
   for (const { severity, text } of [
-    ...listKvStoreAnomalyWarnings(wallet, view, signs),
-    ...listWalletStatusWarnings(wallet, view),
+    ...listKvStoreAnomalyWarnings(wallet, walletState, anomalies),
+    ...listWalletStatusWarnings(wallet, walletState),
   ])
-    findings.push({ verdict: severity, epoch: view.committed, text });
+    findings.push({ verdict: severity, epoch: walletState.committed, text });
   return findings;
 }
 
 /** Returns the committed epoch, later epochs in progress, and the previous epoch until a node has retired it. */
 function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareEpochState[] {
   const current = epochs.get(committed);
-  const before = current?.previous ?? 0;
+  const previousEpoch = current?.previous ?? 0;
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;
       if (epoch > committed) return !hasRefreshFailed(one);
-      return epoch === committed || (epoch === before && retired.size === 0);
+      return epoch === committed || (epoch === previousEpoch && retired.size === 0);
     })
     .toSorted((a, b) => a.epoch - b.epoch);
 }
@@ -126,11 +127,11 @@ function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareE
 function storeFindings(
   wallet: Wallet,
   lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>,
-  all: readonly PublishedEpochStatement[],
+  merged: readonly PublishedEpochStatement[],
 ): WalletFinding[] {
   return [...lists].flatMap(([node, list]): WalletFinding[] => {
     const rejected = runCheck([], () => computeWalletState(wallet, list))?.rejected ?? 0;
-    const lacks = countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, all));
+    const missingCount = countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, merged));
     if (rejected > 0) {
       return [
         {
@@ -140,8 +141,8 @@ function storeFindings(
         },
       ];
     }
-    if (lacks > 0) {
-      const text = `its KV store lacks ${formatCount(lacks, 'signed statement', 'signed statements')}: run quorate shares refresh to copy them`;
+    if (missingCount > 0) {
+      const text = `its KV store lacks ${formatCount(missingCount, 'signed statement', 'signed statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
@@ -160,35 +161,39 @@ function listContradictionFindings({ epoch, contradicted }: ShareEpochState): Wa
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
-function epochFindings(wallet: Wallet, view: WalletState, epoch: ShareEpochState): WalletFinding[] {
+function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpochState): WalletFinding[] {
   const findings: WalletFinding[] = [];
   const names = [...wallet.nodes.keys()].sort();
-  const without = (has: { has(node: string): boolean }): string => names.filter((name) => !has.has(name)).join(', ');
-  const tell = (verdict: WalletFinding['verdict'], text: string): void => {
+  const formatNodesMissingFrom = (members: { has(node: string): boolean }): string =>
+    names.filter((name) => !members.has(name)).join(', ');
+  const addFinding = (verdict: WalletFinding['verdict'], text: string): void => {
     findings.push({ verdict, epoch: epoch.epoch, text });
   };
   if (epoch.commit === undefined) {
-    const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
-    const agreed = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
-    if (unstaged !== '') tell('open', `no new share has been stored by ${unstaged}`);
-    else if (agreed !== undefined) tell('open', `all nodes have stored new shares; not yet approved by ${unsigned}`);
+    const [unstaged, unsigned] = [formatNodesMissingFrom(epoch.staged), formatNodesMissingFrom(epoch.votes)];
+    const commitRecord = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
+    if (unstaged !== '') addFinding('open', `no new share has been stored by ${unstaged}`);
+    else if (commitRecord !== undefined)
+      addFinding('open', `all nodes have stored new shares; not yet approved by ${unsigned}`);
     return findings;
   }
-  const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
-  const restated = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
-  if (restated === undefined) {
+  const commitRecord = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
+  const rebuiltRecord = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
+  if (rebuiltRecord === undefined) {
     // Without all staged statements, the record's shares cannot be verified to belong together.
     if (findings.length === 0)
-      tell(
+      addFinding(
         'wrong',
-        `all nodes approved these shares, but the signed statements that describe the shares of ${without(epoch.staged)} are missing`,
+        `all nodes approved these shares, but the signed statements that describe the shares of ${formatNodesMissingFrom(epoch.staged)} are missing`,
       );
-  } else if (JSON.stringify(restated) === JSON.stringify(named))
-    tell('good', 'committed: all nodes signed their approval of these shares');
-  else tell('wrong', 'the shares that the nodes approved differ from the shares that they announced');
-  const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name) });
-  if (epoch.epoch === view.committed) {
-    tell(
+  } else if (JSON.stringify(rebuiltRecord) === JSON.stringify(commitRecord))
+    addFinding('good', 'committed: all nodes signed their approval of these shares');
+  else addFinding('wrong', 'the shares that the nodes approved differ from the shares that they announced');
+  const unacknowledged = formatNodesMissingFrom({
+    has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name),
+  });
+  if (epoch.epoch === walletState.committed) {
+    addFinding(
       unacknowledged === '' ? 'good' : 'open',
       unacknowledged === '' ? 'acknowledged by all nodes' : `not acknowledged by ${unacknowledged}`,
     );
@@ -200,12 +205,12 @@ async function checkEpochCommitment(
   findings: WalletFinding[],
   { epoch }: ShareEpochState,
   headers: readonly ShareHeader[],
-  checkPublic: CommitmentChecker,
+  checkCommitment: CommitmentChecker,
 ): Promise<string | undefined> {
   const [first] = headers;
   if (first === undefined) return undefined;
   try {
-    const { publicKey, by } = await checkPublic(headers);
+    const { publicKey, by } = await checkCommitment(headers);
     const text =
       by === 'nobody'
         ? `the shares' public commitment was not checked: quorate cannot verify ${first.scheme}, and no verifier program ran on this machine`
@@ -231,28 +236,33 @@ function envelopeFindings(
   }
   const unreadable: WalletFinding[] = [];
   const stored = new Map<number, SignedNodeStatement>();
-  for (const one of envelopes) {
-    const read = runCheck(unreadable, () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
-    if (read !== undefined) stored.set(read.header.epoch, one);
+  for (const envelope of envelopes) {
+    const parsed = runCheck(
+      unreadable,
+      () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text),
+      undefined,
+      node,
+    );
+    if (parsed !== undefined) stored.set(parsed.header.epoch, envelope);
   }
-  const found = epochs.flatMap((view): WalletFinding[] => {
-    const { epoch, staged } = view;
-    const stated = staged.get(node);
-    if (stated === undefined) return [];
-    const one = stored.get(epoch);
-    if (one === undefined) {
+  const epochResults = epochs.flatMap((epochState): WalletFinding[] => {
+    const { epoch, staged } = epochState;
+    const announced = staged.get(node);
+    if (announced === undefined) return [];
+    const envelope = stored.get(epoch);
+    if (envelope === undefined) {
       // A node that was restored has only the committed epoch.
       const isEarlier = epochs.some((other) => other.commit !== undefined && other.epoch > epoch);
       const text = 'its encrypted share is missing from its KV store';
       return [{ verdict: isEarlier ? 'open' : 'wrong', node, epoch, text }];
     }
-    if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch) || one.node !== node) {
+    if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, envelope, epoch) || envelope.node !== node) {
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
     }
-    if (sha256OfText(one.text) !== stated.envelope) {
+    if (sha256OfText(envelope.text) !== announced.envelope) {
       if (
-        view.commit !== undefined &&
-        isApprovedShare(wallet, view, one, parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
+        epochState.commit !== undefined &&
+        isApprovedShare(wallet, epochState, envelope, parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text).header)
       ) {
         return [
           {
@@ -271,16 +281,16 @@ function envelopeFindings(
       { verdict: 'good', node, epoch, text: 'its encrypted share matches the share announced to the other nodes' },
     ];
   });
-  return [...unreadable, ...found];
+  return [...unreadable, ...epochResults];
 }
 
 /** Returns the findings for reported backups. Missing backups are covered by the status warnings. */
-function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
-  const current = view.epochs.get(view.committed);
+function backupFindings(wallet: Wallet, walletState: WalletState): WalletFinding[] {
+  const current = walletState.epochs.get(walletState.committed);
   if (current === undefined) return [];
-  const missing = listNodesWithoutBackup(wallet, current);
+  const nodesWithoutBackup = listNodesWithoutBackup(wallet, current);
   return [...(wallet.backups?.keys() ?? [])]
-    .filter((node) => !missing.includes(node))
+    .filter((node) => !nodesWithoutBackup.includes(node))
     .map((node) => {
       const copies = Math.max(...listCurrentBackups(wallet, current, node).map((one) => one.copies.length));
       const text = `this node reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
@@ -288,13 +298,13 @@ function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
     });
 }
 
-function runCheck<T>(findings: WalletFinding[], look: () => T, epoch?: number, node?: string): T | undefined {
+function runCheck<T>(findings: WalletFinding[], check: () => T, epoch?: number, node?: string): T | undefined {
   try {
-    return look();
+    return check();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    const where = omitUndefined({ epoch, node });
-    findings.push({ verdict: 'wrong', ...where, text: error.message });
+    const subject = omitUndefined({ epoch, node });
+    findings.push({ verdict: 'wrong', ...subject, text: error.message });
     return undefined;
   }
 }

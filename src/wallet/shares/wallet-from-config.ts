@@ -7,15 +7,15 @@ import type { Wallet } from './share-version-state.ts';
 /** Builds the wallet against which statements are verified from its section of quorate.yaml. */
 export function buildWalletFromConfig(name: string, config: WalletConfig): Wallet {
   const nodes = Object.entries(config.nodes);
-  const given =
+  const verifierConfig =
     typeof config.verifier === 'string' ? { 'program': config.verifier, 'reads-share': false } : config.verifier;
-  const verifier = given && { program: given.program, readsShare: given['reads-share'] };
+  const verifier = verifierConfig && { program: verifierConfig.program, readsShare: verifierConfig['reads-share'] };
   return {
     name,
     threshold: config.threshold,
-    nodes: new Map(nodes.map(([node, described]) => [node, described['signing-key']])),
-    formerKeys: nodes.flatMap(([node, described]) =>
-      described['former-signing-keys'].map((former) => ({ node, key: former.key, lastEpoch: former['last-epoch'] })),
+    nodes: new Map(nodes.map(([node, nodeConfig]) => [node, nodeConfig['signing-key']])),
+    formerKeys: nodes.flatMap(([node, nodeConfig]) =>
+      nodeConfig['former-signing-keys'].map((former) => ({ node, key: former.key, lastEpoch: former['last-epoch'] })),
     ),
     backups: new Map(
       nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodianList(backup)]])),
@@ -26,6 +26,6 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
 
 /** Returns the hash by which statements refer to a backup's threshold and custodians. */
 export function hashBackupCustodianList({ threshold, custodians }: WalletBackupConfig): string {
-  const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
-  return sha256OfText(JSON.stringify([threshold, people]));
+  const identifiers = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
+  return sha256OfText(JSON.stringify([threshold, identifiers]));
 }

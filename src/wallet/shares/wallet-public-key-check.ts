@@ -7,8 +7,8 @@ import { parseNodeStatement } from './signed-node-statement.ts';
 type PublicHeader = Omit<ShareHeader, 'hash'>;
 
 /** Compares two hexadecimal public keys, treating the compressed and uncompressed SEC 1 forms as equal. */
-export function isSamePublicKey(one: string, other: string): boolean {
-  return compress(one) === compress(other);
+export function isSamePublicKey(first: string, second: string): boolean {
+  return compress(first) === compress(second);
 }
 
 function compress(key: string): string {
@@ -21,7 +21,7 @@ function compress(key: string): string {
  * commitment's first point, which docs/format-wallet.md defines as the wallet's public key in every scheme.
  * @throws QuorateError `commitment-mismatch`; `epoch-conflict` if the store lacks the committed epoch's staged shares.
  */
-export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {
+export async function assertSameWalletKey(wallet: Wallet, walletState: WalletState, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
   if (key !== undefined && wallet.publicKey !== undefined && !isSamePublicKey(key, wallet.publicKey)) {
     throw keyMismatchError(
@@ -31,30 +31,33 @@ export async function assertSameWalletKey(wallet: Wallet, view: WalletState, nex
   }
   // Do not compare a revert with the current epoch if it names no key, or matches the pinned key. The current epoch may
   // have a wrong key, accepted because its predecessor named none, and reverting from it must remain possible.
-  const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
-  if (next.previous === 0 || isWayBack) return;
-  for (const header of previousHeaders(wallet, view, next)) {
-    const old = header.scheme === next.scheme ? await findKey(header) : undefined;
-    if (header.scheme === next.scheme && (old === undefined || isSamePublicKey(old, key ?? ''))) continue;
-    const what = header.scheme === next.scheme ? 'public key' : 'scheme';
+  const isAllowedRevert = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
+  if (next.previous === 0 || isAllowedRevert) return;
+  for (const header of previousHeaders(wallet, walletState, next)) {
+    const previousKey = header.scheme === next.scheme ? await findKey(header) : undefined;
+    if (header.scheme === next.scheme && (previousKey === undefined || isSamePublicKey(previousKey, key ?? '')))
+      continue;
+    const difference = header.scheme === next.scheme ? 'public key' : 'scheme';
     throw keyMismatchError(
       wallet,
-      `the new key shares (epoch ${next.epoch}) have a different ${what} from the current ones (epoch ${next.previous})`,
+      `the new key shares (epoch ${next.epoch}) have a different ${difference} from the current ones (epoch ${next.previous})`,
     );
   }
 }
 
-function previousHeaders(wallet: Wallet, view: WalletState, next: PublicHeader): readonly ShareHeader[] {
-  const before = view.epochs.get(next.previous);
+function previousHeaders(wallet: Wallet, walletState: WalletState, next: PublicHeader): readonly ShareHeader[] {
+  const previousEpoch = walletState.epochs.get(next.previous);
   const committed =
-    before?.commit === undefined ? [] : parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, before.commit).staged;
-  const all = committed.flatMap(({ node, envelope }) => {
-    const staged = before?.staged.get(node);
+    previousEpoch?.commit === undefined
+      ? []
+      : parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, previousEpoch.commit).staged;
+  const headers = committed.flatMap(({ node, envelope }) => {
+    const staged = previousEpoch?.staged.get(node);
     return staged?.envelope === envelope ? [staged.header] : [];
   });
   // Prefer this node's own statement: another node's may be false.
-  const own = all.filter(({ node }) => node === next.node);
-  if (all.length > 0) return own.length > 0 ? own : all;
+  const ownHeaders = headers.filter(({ node }) => node === next.node);
+  if (headers.length > 0) return ownHeaders.length > 0 ? ownHeaders : headers;
   throw new QuorateError(
     'epoch-conflict',
     `${wallet.name}: the KV store lacks the public data of the current key shares (epoch ${next.previous}), so their public key is unknown`,
@@ -66,8 +69,8 @@ async function findKey(header: PublicHeader): Promise<string | undefined> {
   return (await verifyPublicCommitment(header)) ?? header.commitment[0];
 }
 
-function keyMismatchError(wallet: Wallet, what: string): QuorateError {
-  return new QuorateError('commitment-mismatch', `${wallet.name}: ${what}`, {
+function keyMismatchError(wallet: Wallet, message: string): QuorateError {
+  return new QuorateError('commitment-mismatch', `${wallet.name}: ${message}`, {
     hint: 'A refresh must create new shares of the same key. For a new key, define a new wallet with its own name in quorate.yaml.',
   });
 }

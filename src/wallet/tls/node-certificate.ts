@@ -94,9 +94,9 @@ async function issueNodeCertificate(
   const key = await exportPrivateKeyPem(keys.privateKey);
   try {
     const text = Buffer.from(ensureTrailingNewline(certificate.toString('pem')));
-    const both = key.expose((bytes) => Buffer.concat([bytes, text]));
-    const pem = new Secret(both);
-    both.fill(0);
+    const keyAndCertificate = key.expose((bytes) => Buffer.concat([bytes, text]));
+    const pem = new Secret(keyAndCertificate);
+    keyAndCertificate.fill(0);
     return { pem, expires };
   } finally {
     key.wipe();
@@ -114,25 +114,29 @@ export async function checkNodeTlsFiles(
 ): Promise<{ readonly faults: readonly string[]; readonly expires?: Date }> {
   const file = join(folder, NODE_TLS_FILES.node);
   const pem = await readSecretFile(file).catch(ignoreMissingFileError);
-  const trusted = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(ignoreMissingFileError);
+  const trustedRoots = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(ignoreMissingFileError);
   const faults =
-    trusted?.trim() === concatCertificates(peers).trim()
+    trustedRoots?.trim() === concatCertificates(peers).trim()
       ? []
       : [`${NODE_TLS_FILES.peers} does not contain the other nodes' pinned root certificates`];
   if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
   let certificate: X509Certificate;
-  let fits: boolean;
+  let keyMatchesCertificate: boolean;
   try {
     const text = pem.exposeText();
     certificate = new X509Certificate(text);
-    fits = certificate.checkPrivateKey(createPrivateKey(text));
+    keyMatchesCertificate = certificate.checkPrivateKey(createPrivateKey(text));
   } catch {
     return { faults: [...faults, `${file} does not contain a private key and a certificate`] };
   } finally {
     pem.wipe();
   }
   const names = own.names.map((name) => `DNS:${name}`).join(', ');
-  if (!fits || !certificate.verify(parseSigningPublicKey(key)) || certificate.subjectAltName !== names) {
+  if (
+    !keyMatchesCertificate ||
+    !certificate.verify(parseSigningPublicKey(key)) ||
+    certificate.subjectAltName !== names
+  ) {
     faults.push(`${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root certificate`);
   }
   const expires = certificate.validToDate;

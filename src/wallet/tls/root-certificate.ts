@@ -42,16 +42,16 @@ export function isHostName(text: string): boolean {
 
 /**
  * Creates a node's root certificate, as DER in base64 for quorate.yaml.
- * @param more additional host names.
+ * @param extraNames additional host names.
  */
 export async function createNodeRootCertificate(
   wallet: string,
   node: string,
   signer: NodeSigner,
-  more: readonly string[] = [],
+  extraNames: readonly string[] = [],
 ): Promise<string> {
   const x509 = await loadX509();
-  const names = [...new Set([getNodeHostName(wallet, node), ...more])];
+  const names = [...new Set([getNodeHostName(wallet, node), ...extraNames])];
   const now = Date.now();
   const publicKey = parseSigningPublicKey(signer.key).export({ type: 'spki', format: 'der' });
   const root = await signCertificateWithNodeKey(x509, signer, {
@@ -86,9 +86,13 @@ export function signCertificateWithNodeKey(
     : { name: 'Ed25519' };
   // The library needs only `sign` from WebCrypto, and only the algorithm from the key.
   const sign = (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) => signer.sign(new Uint8Array(bytes));
-  const how = { serialNumber: generateSerialNumber(), signingAlgorithm: algorithm, signingKey: { algorithm } };
+  const signingParams = {
+    serialNumber: generateSerialNumber(),
+    signingAlgorithm: algorithm,
+    signingKey: { algorithm },
+  };
   const crypto = { subtle: { sign } };
-  return X509CertificateGenerator.create({ ...content, ...how }, crypto);
+  return X509CertificateGenerator.create({ ...content, ...signingParams }, crypto);
 }
 
 /**
@@ -104,8 +108,8 @@ export async function verifyNodeRootCertificate(
   key: PinnedSigningKey,
   text: string,
 ): Promise<NodeRootCertificate> {
-  const wrong = (why: string): QuorateError =>
-    new QuorateError('signature-invalid', `the tls-root of ${node} ${why}`, {
+  const invalidRootError = (reason: string): QuorateError =>
+    new QuorateError('signature-invalid', `the tls-root of ${node} ${reason}`, {
       hint: `On ${node}, run quorate node tls ${wallet} --root, and add its output to quorate.yaml.`,
     });
   const x509 = await loadX509();
@@ -119,17 +123,23 @@ export async function verifyNodeRootCertificate(
     names = await readPermittedDnsNames(parsed);
     constraints = parsed.getExtension('2.5.29.30')?.rawData;
   } catch {
-    throw wrong('is not a certificate');
+    throw invalidRootError('is not a certificate');
   }
-  const pinned = parseSigningPublicKey(key);
-  if (!certificate.publicKey.equals(pinned) || !certificate.verify(pinned)) {
-    throw wrong("is not signed with the node's signing key");
+  const pinnedKey = parseSigningPublicKey(key);
+  if (!certificate.publicKey.equals(pinnedKey) || !certificate.verify(pinnedKey)) {
+    throw invalidRootError("is not signed with the node's signing key");
   }
-  const [own, ...more] = names;
+  const [defaultName, ...extraNames] = names;
   const expected = await buildNameConstraints(x509, names);
-  const exact = constraints !== undefined && Buffer.from(constraints).equals(Buffer.from(expected.rawData));
-  if (!certificate.ca || own !== getNodeHostName(wallet, node) || !more.every(isHostName) || !exact) {
-    throw wrong("is not constrained to this node's host names");
+  const hasExactConstraints =
+    constraints !== undefined && Buffer.from(constraints).equals(Buffer.from(expected.rawData));
+  if (
+    !certificate.ca ||
+    defaultName !== getNodeHostName(wallet, node) ||
+    !extraNames.every(isHostName) ||
+    !hasExactConstraints
+  ) {
+    throw invalidRootError("is not constrained to this node's host names");
   }
   return { node, names, certificate: ensureTrailingNewline(certificate.toString()), expires: certificate.validToDate };
 }
@@ -142,28 +152,30 @@ export interface NodeTrustRoots {
 
 /**
  * Verifies the pinned roots of all nodes.
- * @param pinned the roots from quorate.yaml, by node.
+ * @param pinnedRoots the roots from quorate.yaml, by node.
  * @throws QuorateError `usage` if one is missing; `signature-invalid`; `policy` if two nodes have a name in common.
  */
 export async function loadNodeTrustRoots(
   wallet: Wallet,
-  pinned: ReadonlyMap<string, string>,
+  pinnedRoots: ReadonlyMap<string, string>,
   node: string,
 ): Promise<NodeTrustRoots> {
-  const missing = [...wallet.nodes.keys()].filter((name) => !pinned.has(name));
+  const missing = [...wallet.nodes.keys()].filter((name) => !pinnedRoots.has(name));
   if (missing.length > 0) {
     throw new QuorateError('usage', `quorate.yaml has no tls-root for ${missing.join(', ')} of ${wallet.name}`, {
       hint: `On each of these nodes, run quorate node tls ${wallet.name} --root, and add its output to quorate.yaml.`,
     });
   }
   const roots = await Promise.all(
-    [...wallet.nodes].map(([name, key]) => verifyNodeRootCertificate(wallet.name, name, key, pinned.get(name) ?? '')),
+    [...wallet.nodes].map(([name, key]) =>
+      verifyNodeRootCertificate(wallet.name, name, key, pinnedRoots.get(name) ?? ''),
+    ),
   );
-  const shared = [...new Set(findOverlappingNames(roots))];
-  if (shared.length > 0) {
+  const overlappingNames = [...new Set(findOverlappingNames(roots))];
+  if (overlappingNames.length > 0) {
     throw new QuorateError(
       'policy',
-      `the root certificates of two nodes of ${wallet.name} both cover ${shared.join(', ')}`,
+      `the root certificates of two nodes of ${wallet.name} both cover ${overlappingNames.join(', ')}`,
       {
         hint: 'Recreate the root certificate of one of the nodes, without that name.',
       },

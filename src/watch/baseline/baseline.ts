@@ -36,19 +36,19 @@ const state = v.strictObject({
  * within the configured rate.
  */
 export class UsageBaseline {
-  readonly #norms: Readonly<Record<RequestKind, PopulationBaseline>> = {
+  readonly #populations: Readonly<Record<RequestKind, PopulationBaseline>> = {
     secrets: new PopulationBaseline('secrets'),
     credentials: new PopulationBaseline('credentials'),
     logins: new PopulationBaseline('logins'),
     refusals: new PopulationBaseline('refusals'),
   };
   readonly #clock = new SkewTolerantClock();
-  readonly #falseAlarmsAMonth: number;
+  readonly #falseAlarmsPerMonth: number;
   /** Expected number of identities active per day, summed over all request kinds. */
-  #daily = 0;
+  #activePerDay = 0;
 
-  constructor(falseAlarmsAMonth = 1) {
-    this.#falseAlarmsAMonth = falseAlarmsAMonth;
+  constructor(falseAlarmsPerMonth = 1) {
+    this.#falseAlarmsPerMonth = falseAlarmsPerMonth;
   }
 
   /**
@@ -57,40 +57,42 @@ export class UsageBaseline {
    */
   see(kind: RequestKind, id: string, name: string, item: string, time: number): RequestSpike | undefined {
     const at = this.#clock.at(time);
-    const seen = this.#norms[kind];
-    const spike = seen.see(id, name, item, at);
-    if (seen.ended >= Math.max(50, this.#daily / REQUEST_KINDS.length)) this.#learn(at);
+    const population = this.#populations[kind];
+    const spike = population.see(id, name, item, at);
+    if (population.ended >= Math.max(50, this.#activePerDay / REQUEST_KINDS.length)) this.#learn(at);
     return spike;
   }
 
   /** Returns an identity's threshold at `time` and its current ten-minute count. */
   at(kind: RequestKind, id: string, time: number): { readonly count: number; readonly limit: number } {
-    const habit = this.#norms[kind].habits.get(id);
+    const identity = this.#populations[kind].habits.get(id);
     return {
-      count: habit?.window?.count ?? 0,
-      limit: this.#norms[kind].limit(habit, Math.floor(time / HOUR_MS)),
+      count: identity?.window?.count ?? 0,
+      limit: this.#populations[kind].limit(identity, Math.floor(time / HOUR_MS)),
     };
   }
 
   /** Returns the baselines of all known identities by request kind, busiest first. */
   normal(): IdentityBaselineSummary[] {
     return REQUEST_KINDS.flatMap((kind) =>
-      [...this.#norms[kind].habits]
+      [...this.#populations[kind].habits]
         .filter(([, { days }]) => days > 0)
         .sort(([, one], [, other]) => other.level - one.level)
-        .map(([id, habit]) => this.#normalOf(kind, id, habit)),
+        .map(([id, identity]) => this.#summarise(kind, id, identity)),
     );
   }
 
-  #normalOf(kind: RequestKind, id: string, habit: IdentityUsageBaseline): IdentityBaselineSummary {
+  #summarise(kind: RequestKind, id: string, identity: IdentityUsageBaseline): IdentityBaselineSummary {
     // The first hour of 1970 was on a Thursday.
-    const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) => this.#norms[kind].limit(habit, hour + 4 * 24));
-    return { kind, id, name: habit.name, days: habit.days, usual: levelToRequestCount(habit.level), limits };
+    const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) =>
+      this.#populations[kind].limit(identity, hour + 4 * 24),
+    );
+    return { kind, id, name: identity.name, days: identity.days, usual: levelToRequestCount(identity.level), limits };
   }
 
   /** Returns the state as JSON. */
   save(): unknown {
-    return { version: 1, ...Object.fromEntries(REQUEST_KINDS.map((kind) => [kind, this.#norms[kind].save()])) };
+    return { version: 1, ...Object.fromEntries(REQUEST_KINDS.map((kind) => [kind, this.#populations[kind].save()])) };
   }
 
   /**
@@ -100,17 +102,17 @@ export class UsageBaseline {
   restore(saved: unknown): boolean {
     const { success, output } = v.safeParse(state, saved);
     if (!success) return false;
-    for (const kind of REQUEST_KINDS) this.#norms[kind].restore(output[kind]);
+    for (const kind of REQUEST_KINDS) this.#populations[kind].restore(output[kind]);
     this.#learn(0);
     return true;
   }
 
   #learn(at: number): void {
-    const norms = REQUEST_KINDS.map((kind) => this.#norms[kind]);
-    this.#daily = 0;
-    for (const { habits } of norms) for (const { gap } of habits.values()) this.#daily += 1 / gap;
+    const populations = REQUEST_KINDS.map((kind) => this.#populations[kind]);
+    this.#activePerDay = 0;
+    for (const { habits } of populations) for (const { gap } of habits.values()) this.#activePerDay += 1 / gap;
     // Reserve most of the false alarm budget for changes that history cannot predict.
-    const share = this.#falseAlarmsAMonth / 4 / (DAYS_A_MONTH * Math.max(1, this.#daily));
-    for (const one of norms) one.learn(share, Math.max(5000, 60 * this.#daily), at);
+    const falseAlarmRate = this.#falseAlarmsPerMonth / 4 / (DAYS_A_MONTH * Math.max(1, this.#activePerDay));
+    for (const one of populations) one.learn(falseAlarmRate, Math.max(5000, 60 * this.#activePerDay), at);
   }
 }

@@ -26,23 +26,23 @@ export class HashedBitSet {
     return ESTIMATED_ITEM_COUNTS[size] ?? 0;
   }
 
-  has(place: BitIndex): boolean {
-    return ((this.#words[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
+  has(bit: BitIndex): boolean {
+    return ((this.#words[bit >>> 5] ?? 0) & (1 << (bit & 31))) !== 0;
   }
 
   /** Sets a bit, and returns whether it was unset before. */
-  add(place: BitIndex): boolean {
-    if (this.has(place)) return false;
-    this.#words[place >>> 5] = (this.#words[place >>> 5] ?? 0) | (1 << (place & 31));
+  add(bit: BitIndex): boolean {
+    if (this.has(bit)) return false;
+    this.#words[bit >>> 5] = (this.#words[bit >>> 5] ?? 0) | (1 << (bit & 31));
     this.size += 1;
     return true;
   }
 
-  forEach(use: (place: BitIndex) => void): void {
+  forEach(visit: (bit: BitIndex) => void): void {
     if (this.size === 0) return;
     for (let word = 0; word < WORDS; word += 1) {
       if (this.#words[word] === 0) continue;
-      for (let place = word * 32; place < word * 32 + 32; place += 1) if (this.has(place)) use(place);
+      for (let bit = word * 32; bit < word * 32 + 32; bit += 1) if (this.has(bit)) visit(bit);
     }
   }
 

@@ -17,10 +17,10 @@ const TITLES: Readonly<Record<RequestKind, string>> = {
 
 /** Selects identities by ID or by part of their name. */
 export const filterBaselinesByIdentity = (
-  all: readonly IdentityBaselineSummary[],
-  who: readonly string[],
+  baselines: readonly IdentityBaselineSummary[],
+  names: readonly string[],
 ): IdentityBaselineSummary[] =>
-  all.filter(({ id, name }) => who.some((one) => id === one || name.toLowerCase().includes(one.toLowerCase())));
+  baselines.filter(({ id, name }) => names.some((one) => id === one || name.toLowerCase().includes(one.toLowerCase())));
 
 /** Converts a baseline to its JSON output form. `limits` has the hourly thresholds from Monday 0:00 UTC. */
 export const formatBaselineJson = ({
@@ -35,18 +35,18 @@ export const formatBaselineJson = ({
 });
 
 /** Formats a table of the busiest identities, with each one's typical ten-minute peak and highest threshold. */
-export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]): string[] {
-  if (all.length === 0)
+export function formatBaselineOverview(baselines: readonly IdentityBaselineSummary[]): string[] {
+  if (baselines.length === 0)
     return ['No usage baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
-  const people = [...groupBaselinesByIdentity(all).values()];
-  const busiest = people
+  const identities = [...groupBaselinesByIdentity(baselines).values()];
+  const busiest = identities
     .toSorted((one, other) => sumTypicalPeaks(other) - sumTypicalPeaks(one))
     .slice(0, MAX_LISTED_IDENTITIES);
-  const rows = busiest.map((normals) => [
-    truncateName(normals[0]?.name ?? ''),
-    ...REQUEST_KINDS.map((kind) => formatBaselineCell(normals.find((one) => one.kind === kind))),
+  const rows = busiest.map((baselines) => [
+    truncateName(baselines[0]?.name ?? ''),
+    ...REQUEST_KINDS.map((kind) => formatBaselineCell(baselines.find((one) => one.kind === kind))),
   ]);
-  const rest = people.length - busiest.length;
+  const rest = identities.length - busiest.length;
   return [
     'Requests per ten minutes: typical peak / alert threshold',
     '',
@@ -58,40 +58,40 @@ export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]):
 }
 
 export const groupBaselinesByIdentity = (
-  all: readonly IdentityBaselineSummary[],
-): ReadonlyMap<string, readonly IdentityBaselineSummary[]> => Map.groupBy(all, ({ id }) => id);
+  baselines: readonly IdentityBaselineSummary[],
+): ReadonlyMap<string, readonly IdentityBaselineSummary[]> => Map.groupBy(baselines, ({ id }) => id);
 
 /** Formats one identity's baseline, with its thresholds over the week. */
-export function formatWeeklyBaseline(normals: readonly IdentityBaselineSummary[]): string[] {
-  const [first] = normals;
+export function formatWeeklyBaseline(baselines: readonly IdentityBaselineSummary[]): string[] {
+  const [first] = baselines;
   if (first === undefined) return [];
-  return [truncateName(first.name, 78), ...normals.flatMap((normal) => ['', ...formatRequestKind(normal)])];
+  return [truncateName(first.name, 78), ...baselines.flatMap((baseline) => ['', ...formatRequestKind(baseline)])];
 }
 
 function formatRequestKind({ kind, days, usual, limits }: IdentityBaselineSummary): string[] {
   const [lowest, highest] = [Math.min(...limits), Math.max(...limits)];
   const isFlat = lowest > 0.8 * highest;
-  const above = isFlat ? `alerts above ${highest}` : 'alerts above';
-  const seen = `  seen on ${formatCount(days, 'day', 'days')}; typical peak ${usual} per ten minutes, ${above}`;
-  if (isFlat) return [TITLES[kind], seen];
+  const thresholdText = isFlat ? `alerts above ${highest}` : 'alerts above';
+  const summary = `  seen on ${formatCount(days, 'day', 'days')}; typical peak ${usual} per ten minutes, ${thresholdText}`;
+  if (isFlat) return [TITLES[kind], summary];
   const hours = Array.from({ length: 8 }, (_, index) => (index * 3).toString().padEnd(6)).join('');
   const week = DAYS.map((day, index) => {
-    const ofDay = limits.slice(index * 24, index * 24 + 24);
-    return `  ${day}  ${ofDay.map((limit) => formatBar((limit - lowest) / (highest - lowest)).repeat(2)).join('')}`;
+    const dayLimits = limits.slice(index * 24, index * 24 + 24);
+    return `  ${day}  ${dayLimits.map((limit) => formatBar((limit - lowest) / (highest - lowest)).repeat(2)).join('')}`;
   });
   const scale = `       ${formatBar(0)} ${lowest}   ${formatBar(1)} ${highest}`;
-  return [TITLES[kind], seen, `  UTC  ${hours.trimEnd()}`, ...week, scale];
+  return [TITLES[kind], summary, `  UTC  ${hours.trimEnd()}`, ...week, scale];
 }
 
 const formatBar = (height: number): string => BARS[Math.round(height * (BARS.length - 1))] ?? '';
 
-const formatBaselineCell = (normal: IdentityBaselineSummary | undefined): string =>
-  normal === undefined ? '-' : `${normal.usual} / ${Math.max(...normal.limits)}`;
+const formatBaselineCell = (baseline: IdentityBaselineSummary | undefined): string =>
+  baseline === undefined ? '-' : `${baseline.usual} / ${Math.max(...baseline.limits)}`;
 
-const sumTypicalPeaks = (normals: readonly IdentityBaselineSummary[]): number =>
-  normals.reduce((sum, { usual }) => sum + usual, 0);
+const sumTypicalPeaks = (baselines: readonly IdentityBaselineSummary[]): number =>
+  baselines.reduce((sum, { usual }) => sum + usual, 0);
 
-function truncateName(name: string, longest = 30): string {
+function truncateName(name: string, maxLength = 30): string {
   const text = sanitiseLogText(name);
-  return text.length > longest ? `${text.slice(0, longest - 1)}…` : text;
+  return text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
 }

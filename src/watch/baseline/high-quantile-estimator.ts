@@ -29,37 +29,37 @@ export class UpperTailEstimator {
     this.#weight += 1;
   }
 
-  /** Multiplies the weight of all values by `share`. */
-  fade(share: number): void {
-    for (let index = 0; index < BUCKETS; index += 1) this.#buckets[index] = (this.#buckets[index] ?? 0) * share;
-    this.#weight *= share;
+  /** Multiplies the weight of all values by `factor`. */
+  fade(factor: number): void {
+    for (let index = 0; index < BUCKETS; index += 1) this.#buckets[index] = (this.#buckets[index] ?? 0) * factor;
+    this.#weight *= factor;
   }
 
   /**
-   * Returns the value that only the fraction `share` of values will exceed, with a margin for the tail's small sample
+   * Returns the value that only the fraction `fraction` of values will exceed, with a margin for the tail's small sample
    * size.
    */
-  limit(share: number): number {
-    const { start, above } = this.#top();
+  limit(fraction: number): number {
+    const { start, above } = this.#findTail();
     const threshold = getBucketValue(start - 0.5);
     const margin = 1 + 2 / Math.sqrt(above);
-    const odds = (share * this.#weight) / above;
+    const odds = (fraction * this.#weight) / above;
     if (!(odds < 1)) return threshold * margin;
     const { shape, scale } = this.#fit(start, above, threshold);
-    const beyond = Math.abs(shape) < 1e-3 ? -scale * Math.log(odds) : (scale / shape) * (odds ** -shape - 1);
+    const excess = Math.abs(shape) < 1e-3 ? -scale * Math.log(odds) : (scale / shape) * (odds ** -shape - 1);
     // The fit assumes similar values, so also use the empirical quantile, which captures rare dissimilar ones.
-    return Math.max(threshold + beyond, this.#seen(share)) * margin;
+    return Math.max(threshold + excess, this.#empiricalQuantile(fraction)) * margin;
   }
 
-  #seen(share: number): number {
+  #empiricalQuantile(fraction: number): number {
     let above = 0;
     let index = BUCKETS;
-    while (index > 0 && above <= share * this.#weight) above += this.#buckets[(index -= 1)] ?? 0;
+    while (index > 0 && above <= fraction * this.#weight) above += this.#buckets[(index -= 1)] ?? 0;
     return getBucketValue(index + 0.5);
   }
 
   /** Returns the first bucket of the top 1 % and the weight of the values from there on. */
-  #top(): { readonly start: number; readonly above: number } {
+  #findTail(): { readonly start: number; readonly above: number } {
     let above = 0;
     let start = BUCKETS;
     while (start > 0 && above < TAIL_FRACTION * this.#weight) above += this.#buckets[(start -= 1)] ?? 0;
@@ -72,11 +72,11 @@ export class UpperTailEstimator {
     let weighted = 0;
     let higher = 1;
     for (let index = start; index < BUCKETS; index += 1) {
-      const share = (this.#buckets[index] ?? 0) / above;
+      const fraction = (this.#buckets[index] ?? 0) / above;
       const excess = getBucketValue(index) - threshold;
-      higher -= share;
-      mean += share * excess;
-      weighted += share * excess * (higher + share / 2);
+      higher -= fraction;
+      mean += fraction * excess;
+      weighted += fraction * excess * (higher + fraction / 2);
     }
     const shape = Math.min(MAX_PARETO_SHAPE, Math.max(-0.5, 2 - mean / (mean - 2 * weighted)));
     return { shape, scale: mean * (1 - shape) };

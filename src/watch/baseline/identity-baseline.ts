@@ -73,48 +73,48 @@ const getTypicalLevel = ({ level, last, before }: IdentityUsageBaseline): number
  * Returns the typical level, capped by the long-term level so that an attacker cannot raise it gradually without an
  * alert.
  */
-export const getLongTermLevel = (habit: IdentityUsageBaseline): number =>
-  Math.min(getTypicalLevel(habit), habit.slow + MAX_LOG_DRIFT);
+export const getLongTermLevel = (identity: IdentityUsageBaseline): number =>
+  Math.min(getTypicalLevel(identity), identity.slow + MAX_LOG_DRIFT);
 
 /**
  * Reports whether a level is so far above the typical one that it is not learnt the first time.
  * @param factor as for `updateBaselineForDay`.
  */
-export const isOutlierLevel = (habit: IdentityUsageBaseline, level: number, factor: number): boolean =>
-  Math.exp(level - getTypicalLevel(habit)) > OUTLIER_MARGIN_FACTOR * factor;
+export const isOutlierLevel = (identity: IdentityUsageBaseline, level: number, factor: number): boolean =>
+  Math.exp(level - getTypicalLevel(identity)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
  * Updates an identity's baseline with a completed day.
  * @param factor the factor by which any identity may exceed its typical level.
  * @returns the day's peak relative to the typical level, if it should count towards the threshold for all identities.
  */
-export function updateBaselineForDay(habit: IdentityUsageBaseline, day: number, factor = 0): number | undefined {
-  const { high, days } = habit;
-  const isKnown = days >= MIN_BASELINE_DAYS;
-  const beyond = Math.exp(high - getTypicalLevel(habit));
-  const wasFar = habit.told === day && isOutlierLevel(habit, high, factor);
+export function updateBaselineForDay(identity: IdentityUsageBaseline, day: number, factor = 0): number | undefined {
+  const { high, days } = identity;
+  const isEstablished = days >= MIN_BASELINE_DAYS;
+  const peakRatio = Math.exp(high - getTypicalLevel(identity));
+  const wasOutlier = identity.told === day && isOutlierLevel(identity, high, factor);
   // An alert was raised. One outlier may be an attack; a repeat after a second alert is taken as intended.
-  if (wasFar && day - habit.doubted > 14) {
-    habit.doubted = day;
+  if (wasOutlier && day - identity.doubted > 14) {
+    identity.doubted = day;
     return undefined;
   }
-  if (wasFar) {
+  if (wasOutlier) {
     // Moving half way avoids an alert on the next day, and hides less later if the rise lasted only two days.
-    habit.level = habit.slow = Math.max(habit.level, high - Math.log(Math.max(1, factor)) / 2);
-    habit.doubted = 0;
+    identity.level = identity.slow = Math.max(identity.level, high - Math.log(Math.max(1, factor)) / 2);
+    identity.doubted = 0;
   } else if (days === 0) {
-    habit.level = habit.slow = high;
+    identity.level = identity.slow = high;
   } else {
-    habit.level += clampDailyStep(habit.level, high) / Math.min(SHORT_AVERAGE_DAYS, days + 1);
-    habit.slow += clampDailyStep(habit.slow, high) / (days < SHORT_AVERAGE_DAYS ? days + 1 : LONG_AVERAGE_DAYS);
+    identity.level += clampDailyStep(identity.level, high) / Math.min(SHORT_AVERAGE_DAYS, days + 1);
+    identity.slow += clampDailyStep(identity.slow, high) / (days < SHORT_AVERAGE_DAYS ? days + 1 : LONG_AVERAGE_DAYS);
   }
   // The rise has been reported, so the long-term level may follow it.
-  if (habit.told === day) habit.slow = Math.max(habit.slow, getTypicalLevel(habit));
-  if (!isKnown) habit.first = Math.max(habit.first, high);
-  habit.days += 1;
-  habit.before = habit.last;
-  habit.last = high;
-  return isKnown && !wasFar ? beyond : undefined;
+  if (identity.told === day) identity.slow = Math.max(identity.slow, getTypicalLevel(identity));
+  if (!isEstablished) identity.first = Math.max(identity.first, high);
+  identity.days += 1;
+  identity.before = identity.last;
+  identity.last = high;
+  return isEstablished && !wasOutlier ? peakRatio : undefined;
 }
 
 const clampDailyStep = (level: number, high: number): number =>

@@ -59,13 +59,13 @@ export class PopulationBaseline {
   readonly habits = new Map<string, IdentityUsageBaseline>();
   /** Number of identity-days completed since the last `learn`. */
   ended = 0;
-  readonly #crowd = new CorrelatedSpikeTracker();
+  readonly #correlatedSpikes = new CorrelatedSpikeTracker();
   #tail = new UpperTailEstimator();
   #week = new WeeklyUsageProfile();
   /** The factor by which an identity may exceed its typical level; undefined until there is enough history. */
   #factor: number | undefined;
   /** The level assumed for a new identity: the 95th percentile of established identities' initial levels. */
-  #newcomer = 0;
+  #newIdentityLevel = 0;
 
   constructor(kind: RequestKind) {
     this.kind = kind;
@@ -73,44 +73,44 @@ export class PopulationBaseline {
 
   see(id: string, name: string, item: string, at: number): RequestSpike | undefined {
     const hour = Math.floor(at / HOUR_MS);
-    const half = Math.floor(at / HALF_SLIDING_WINDOW_MS);
-    const habit = this.habits.get(id) ?? this.#meet(id, name, hour);
-    this.#turn(habit, half);
-    if (hour > habit.hour) this.#endHour(habit, hour);
+    const halfWindow = Math.floor(at / HALF_SLIDING_WINDOW_MS);
+    const identity = this.habits.get(id) ?? this.#addIdentity(id, name, hour);
+    this.#advanceWindow(identity, halfWindow);
+    if (hour > identity.hour) this.#endHour(identity, hour);
     // The clock went back.
-    else if (hour < habit.hour - 1) habit.hour = hour;
-    const window = (habit.window ??= new SlidingDistinctCounter(half));
-    const place = hashToBitIndex(item);
-    if (habit.known?.has(place) !== true) window.add(place);
+    else if (hour < identity.hour - 1) identity.hour = hour;
+    const window = (identity.window ??= new SlidingDistinctCounter(halfWindow));
+    const bit = hashToBitIndex(item);
+    if (identity.known?.has(bit) !== true) window.add(bit);
     const { count } = window;
-    if (count <= habit.peak) return undefined;
-    habit.peak = count;
-    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#judge(id, habit, at) : undefined;
+    if (count <= identity.peak) return undefined;
+    identity.peak = count;
+    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#evaluate(id, identity, at) : undefined;
   }
 
-  #judge(id: string, habit: IdentityUsageBaseline, at: number): RequestSpike | undefined {
+  #evaluate(id: string, identity: IdentityUsageBaseline, at: number): RequestSpike | undefined {
     const { kind } = this;
-    const { name, peak: count, days, level } = habit;
-    const limit = this.limit(habit, habit.hour);
-    const day = hourToDay(habit.hour);
-    if (count <= limit || (habit.told === day && count < 4 * habit.toldOf)) return undefined;
-    const together = this.#crowd.join(id, at);
-    habit.told = day;
-    habit.toldOf = count;
+    const { name, peak: count, days, level } = identity;
+    const limit = this.limit(identity, identity.hour);
+    const day = hourToDay(identity.hour);
+    if (count <= limit || (identity.told === day && count < 4 * identity.toldOf)) return undefined;
+    const group = this.#correlatedSpikes.join(id, at);
+    identity.told = day;
+    identity.toldOf = count;
     const usual = days === 0 ? undefined : levelToRequestCount(level);
-    const among = together.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: together } : {};
+    const among = group.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: group } : {};
     return { kind, id, name, count, limit, usual, ...among };
   }
 
   /** Returns the threshold for ten-minute counts in the given hour. */
-  limit(habit: IdentityUsageBaseline | undefined, hour: number): number {
+  limit(identity: IdentityUsageBaseline | undefined, hour: number): number {
     const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
-    const days = habit?.days ?? 0;
-    const own = habit === undefined || days === 0 ? 0 : getLongTermLevel(habit);
-    const highest = Math.max(gross, 2 * levelToRequestCount(own));
+    const days = identity?.days ?? 0;
+    const ownLevel = identity === undefined || days === 0 ? 0 : getLongTermLevel(identity);
+    const highest = Math.max(gross, 2 * levelToRequestCount(ownLevel));
     if (this.#factor === undefined) return highest;
-    const share = Math.min(1, days / MIN_BASELINE_DAYS);
-    const level = share * own + (1 - share) * Math.max(own, this.#newcomer);
+    const weight = Math.min(1, days / MIN_BASELINE_DAYS);
+    const level = weight * ownLevel + (1 - weight) * Math.max(ownLevel, this.#newIdentityLevel);
     return Math.min(
       highest,
       Math.max(floor, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))),
@@ -119,74 +119,76 @@ export class PopulationBaseline {
 
   /**
    * Updates the thresholds from the completed days.
-   * @param share the fraction of identity-days that may exceed the threshold.
+   * @param falseAlarmRate the fraction of identity-days that may exceed the threshold.
    * @param remembered the number of identity-days to remember; recent ones weigh most.
    */
-  learn(share: number, remembered: number, at: number): void {
+  learn(falseAlarmRate: number, remembered: number, at: number): void {
     this.#week.settle();
     this.#tail.fade(1 - Math.min(1, this.ended / remembered));
     this.ended = 0;
-    this.#factor = this.#tail.weight < MIN_IDENTITY_DAYS ? undefined : this.#tail.limit(share);
-    const firsts: number[] = [];
-    for (const habit of this.habits.values()) {
-      if (habit.days >= MIN_BASELINE_DAYS) firsts.push(habit.first);
+    this.#factor = this.#tail.weight < MIN_IDENTITY_DAYS ? undefined : this.#tail.limit(falseAlarmRate);
+    const initialLevels: number[] = [];
+    for (const identity of this.habits.values()) {
+      if (identity.days >= MIN_BASELINE_DAYS) initialLevels.push(identity.first);
       // Release idle windows: most identities are active for only minutes per day or week.
-      if (habit.hour < Math.floor(at / HOUR_MS) - 1) this.#turn(habit, Infinity);
+      if (identity.hour < Math.floor(at / HOUR_MS) - 1) this.#advanceWindow(identity, Infinity);
     }
-    this.#newcomer = firsts.sort((one, other) => one - other)[Math.floor(firsts.length * 0.95)] ?? 0;
+    this.#newIdentityLevel =
+      initialLevels.sort((one, other) => one - other)[Math.floor(initialLevels.length * 0.95)] ?? 0;
   }
 
   /** Advances the window. Secrets that leave it are marked as seen, unless they were part of a reported outlier. */
-  #turn(habit: IdentityUsageBaseline, half: number): void {
-    const isLearnt = this.kind === 'secrets' && !(habit.told === hourToDay(habit.hour) && this.#isFar(habit));
-    const learn = (place: BitIndex): void => {
-      (habit.known ??= new SeenSecretSet()).add(place);
+  #advanceWindow(identity: IdentityUsageBaseline, halfWindow: number): void {
+    const isLearnt =
+      this.kind === 'secrets' && !(identity.told === hourToDay(identity.hour) && this.#isOutlier(identity));
+    const learn = (bit: BitIndex): void => {
+      (identity.known ??= new SeenSecretSet()).add(bit);
     };
-    habit.window?.turn(half, isLearnt ? learn : undefined);
-    if (half === Infinity) delete habit.window;
+    identity.window?.turn(halfWindow, isLearnt ? learn : undefined);
+    if (halfWindow === Infinity) delete identity.window;
   }
 
-  #isFar(habit: IdentityUsageBaseline): boolean {
-    return isOutlierLevel(habit, Math.max(habit.high, requestCountToLevel(habit.peak)), this.#factor ?? 0);
+  #isOutlier(identity: IdentityUsageBaseline): boolean {
+    return isOutlierLevel(identity, Math.max(identity.high, requestCountToLevel(identity.peak)), this.#factor ?? 0);
   }
 
-  #meet(id: string, name: string, hour: number): IdentityUsageBaseline {
-    if (this.habits.size >= MAX_IDENTITIES) this.#forget();
-    const habit = createIdentityBaseline(name, hour);
-    this.habits.set(id, habit);
-    return habit;
+  #addIdentity(id: string, name: string, hour: number): IdentityUsageBaseline {
+    if (this.habits.size >= MAX_IDENTITIES) this.#evict();
+    const identity = createIdentityBaseline(name, hour);
+    this.habits.set(id, identity);
+    return identity;
   }
 
   /**
    * Evicts a tenth of the identities. Each active day adds a day of retention, up to 60, so that a flood of new names
    * cannot displace established identities.
    */
-  #forget(): void {
-    const worth = ({ hour, days }: IdentityUsageBaseline): number => hourToDay(hour) + Math.min(60, days);
-    const all = [...this.habits].sort(([, one], [, other]) => worth(one) - worth(other));
+  #evict(): void {
+    const retention = ({ hour, days }: IdentityUsageBaseline): number => hourToDay(hour) + Math.min(60, days);
+    const all = [...this.habits].sort(([, one], [, other]) => retention(one) - retention(other));
     for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
   }
 
   /** Closes the hour in which the identity was last seen, and its day if the date has changed. */
-  #endHour(habit: IdentityUsageBaseline, hour: number): void {
-    if (!this.#crowd.wasThere(habit.hour)) {
-      const level = requestCountToLevel(habit.peak);
-      if (habit.days >= MIN_BASELINE_DAYS) this.#week.add(habit.hour, level - habit.level);
-      habit.high = Math.max(habit.high, level - this.#week.at(habit.hour));
+  #endHour(identity: IdentityUsageBaseline, hour: number): void {
+    if (!this.#correlatedSpikes.wasThere(identity.hour)) {
+      const level = requestCountToLevel(identity.peak);
+      if (identity.days >= MIN_BASELINE_DAYS) this.#week.add(identity.hour, level - identity.level);
+      identity.high = Math.max(identity.high, level - this.#week.at(identity.hour));
     }
-    const day = hourToDay(habit.hour);
+    const day = hourToDay(identity.hour);
     const isNextDay = hourToDay(hour) > day;
-    if (isNextDay && habit.high > 0) {
-      const beyond = updateBaselineForDay(habit, day, this.#factor);
-      if (beyond !== undefined) this.#tail.add(beyond);
+    if (isNextDay && identity.high > 0) {
+      const peakRatio = updateBaselineForDay(identity, day, this.#factor);
+      if (peakRatio !== undefined) this.#tail.add(peakRatio);
     }
     if (isNextDay) {
       this.ended += 1;
-      habit.high = 0;
-      habit.gap += (Math.min(60, hourToDay(hour) - day) - habit.gap) / Math.min(10, habit.days + 1);
+      identity.high = 0;
+      identity.gap += (Math.min(60, hourToDay(hour) - day) - identity.gap) / Math.min(10, identity.days + 1);
     }
-    habit.hour = hour;
-    habit.peak = 0;
+    identity.hour = hour;
+    identity.peak = 0;
   }
 
   /** Returns the state in the format of `populationBaselineSchema`. */

@@ -8,27 +8,27 @@ export class SeenSecretSet {
   #recent = new HashedBitSet();
   #older = new HashedBitSet();
 
-  constructor(places: readonly BitIndex[] = []) {
-    for (const place of places) this.add(place);
+  constructor(indexes: readonly BitIndex[] = []) {
+    for (const bit of indexes) this.add(bit);
   }
 
-  has(place: BitIndex): boolean {
-    if (this.#recent.has(place)) return true;
-    if (!this.#older.has(place)) return false;
-    this.add(place);
+  has(bit: BitIndex): boolean {
+    if (this.#recent.has(bit)) return true;
+    if (!this.#older.has(bit)) return false;
+    this.add(bit);
     return true;
   }
 
-  add(place: BitIndex): void {
-    if (!this.#recent.add(place) || this.#recent.size < MAX_RECENT_SECRETS) return;
+  add(bit: BitIndex): void {
+    if (!this.#recent.add(bit) || this.#recent.size < MAX_RECENT_SECRETS) return;
     this.#older = this.#recent;
     this.#recent = new HashedBitSet();
   }
 
   /** Returns the state for the constructor. */
   save(): readonly BitIndex[] {
-    const places = new Set<BitIndex>();
-    for (const bits of [this.#older, this.#recent]) bits.forEach((place) => places.add(place));
-    return [...places];
+    const indexes = new Set<BitIndex>();
+    for (const bits of [this.#older, this.#recent]) bits.forEach((bit) => indexes.add(bit));
+    return [...indexes];
   }
 }

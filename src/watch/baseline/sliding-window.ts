@@ -8,13 +8,13 @@ const MAX_LATE_HALF_WINDOWS = 12;
 /** Counts distinct items in the last five to ten minutes, in constant memory. */
 export class SlidingDistinctCounter {
   /** The number of the current half window since 1970. */
-  #half: number;
-  #now = new HashedBitSet();
-  #before = new HashedBitSet();
+  #halfWindow: number;
+  #current = new HashedBitSet();
+  #previous = new HashedBitSet();
   #size = 0;
 
-  constructor(half: number) {
-    this.#half = half;
+  constructor(halfWindow: number) {
+    this.#halfWindow = halfWindow;
   }
 
   get count(): number {
@@ -22,25 +22,25 @@ export class SlidingDistinctCounter {
   }
 
   /**
-   * Advances the window to `half`.
-   * @param forget called with each item that leaves the window.
+   * Advances the window to `halfWindow`.
+   * @param onExpired called with each item that leaves the window.
    */
-  turn(half: number, forget?: (place: BitIndex) => void): void {
-    if (half <= this.#half && half >= this.#half - MAX_LATE_HALF_WINDOWS) return;
-    this.#drop(forget);
-    if (half !== this.#half + 1) this.#drop(forget);
-    this.#half = half;
-    this.#size = this.#before.size;
+  turn(halfWindow: number, onExpired?: (bit: BitIndex) => void): void {
+    if (halfWindow <= this.#halfWindow && halfWindow >= this.#halfWindow - MAX_LATE_HALF_WINDOWS) return;
+    this.#drop(onExpired);
+    if (halfWindow !== this.#halfWindow + 1) this.#drop(onExpired);
+    this.#halfWindow = halfWindow;
+    this.#size = this.#previous.size;
   }
 
   /** Adds an item. Late items count too, since an attacker may want to hide exactly those. */
-  add(place: BitIndex): void {
-    if (this.#now.add(place) && !this.#before.has(place)) this.#size += 1;
+  add(bit: BitIndex): void {
+    if (this.#current.add(bit) && !this.#previous.has(bit)) this.#size += 1;
   }
 
-  #drop(forget?: (place: BitIndex) => void): void {
-    if (forget !== undefined) this.#before.forEach(forget);
-    this.#before.clear();
-    [this.#now, this.#before] = [this.#before, this.#now];
+  #drop(onExpired?: (bit: BitIndex) => void): void {
+    if (onExpired !== undefined) this.#previous.forEach(onExpired);
+    this.#previous.clear();
+    [this.#current, this.#previous] = [this.#previous, this.#current];
   }
 }

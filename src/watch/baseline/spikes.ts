@@ -50,12 +50,12 @@ const TEXTS: Readonly<
 /** Detects identities whose ten-minute request count is far above their baseline: see `UsageBaseline`. */
 export class SpikeRule implements WatchRule {
   #baseline: UsageBaseline;
-  readonly #falseAlarmsAMonth: number | undefined;
-  #isDamaged = false;
+  readonly #falseAlarmsPerMonth: number | undefined;
+  #isCorrupt = false;
 
-  constructor(falseAlarmsAMonth?: number) {
-    this.#falseAlarmsAMonth = falseAlarmsAMonth;
-    this.#baseline = new UsageBaseline(falseAlarmsAMonth);
+  constructor(falseAlarmsPerMonth?: number) {
+    this.#falseAlarmsPerMonth = falseAlarmsPerMonth;
+    this.#baseline = new UsageBaseline(falseAlarmsPerMonth);
   }
 
   get baseline(): UsageBaseline {
@@ -63,8 +63,8 @@ export class SpikeRule implements WatchRule {
   }
 
   see(entry: AuditEntry, at: number, report: FindingReporter): void {
-    if (this.#isDamaged) {
-      this.#isDamaged = false;
+    if (this.#isCorrupt) {
+      this.#isCorrupt = false;
       report(createCorruptBaselineFinding(at));
     }
     const kind = getRequestKind(entry);
@@ -82,8 +82,8 @@ export class SpikeRule implements WatchRule {
   }
 
   restore(saved: unknown): void {
-    this.#baseline = new UsageBaseline(this.#falseAlarmsAMonth);
-    this.#isDamaged = !this.#baseline.restore(saved);
+    this.#baseline = new UsageBaseline(this.#falseAlarmsPerMonth);
+    this.#isCorrupt = !this.#baseline.restore(saved);
   }
 }
 
@@ -116,7 +116,7 @@ function getSecretPath({ request }: AuditEntry): string {
 function createSpikeFinding(spike: RequestSpike, { request }: AuditEntry, at: number): WatchFinding {
   const { kind, id, name, count, limit, usual, among } = spike;
   const { counted, ...texts } = TEXTS[kind];
-  const before = usual === undefined ? 'This identity is new' : `Its typical daily peak is ${usual}`;
+  const history = usual === undefined ? 'This identity is new' : `Its typical daily peak is ${usual}`;
   const others = among === undefined ? '' : `, with spikes by ${among.size - 1} others at the same time`;
   return {
     rule: RULE,
@@ -124,7 +124,7 @@ function createSpikeFinding(spike: RequestSpike, { request }: AuditEntry, at: nu
     subject: `${kind} ${among?.first ?? id}`,
     who: name,
     ...omitUndefined({ from: request.remote_address }),
-    what: `${count} ${counted} within ten minutes${others}: the alert threshold is ${limit}. ${before}`,
+    what: `${count} ${counted} within ten minutes${others}: the alert threshold is ${limit}. ${history}`,
     releasedWhat: formatReleasedText(spike),
     at,
     quiet: QUIET_SECONDS,
@@ -141,9 +141,9 @@ const RELEASED_NOUNS: Readonly<Record<RequestKind, string>> = {
 
 /** Formats a spike's `releasedWhat`, which must never change. */
 function formatReleasedText({ kind, count, limit, usual, among }: RequestSpike): string {
-  const before = usual === undefined ? 'It is new here' : `On most days it comes to ${usual}`;
+  const history = usual === undefined ? 'It is new here' : `On most days it comes to ${usual}`;
   const others = among === undefined ? '' : `, as ${among.size - 1} others do at the same time`;
-  return `${count} ${RELEASED_NOUNS[kind]} within ten minutes${others}: up to ${limit} are normal. ${before}`;
+  return `${count} ${RELEASED_NOUNS[kind]} within ten minutes${others}: up to ${limit} are normal. ${history}`;
 }
 
 const createCorruptBaselineFinding = (at: number): WatchFinding => ({

@@ -34,8 +34,8 @@ export async function createAlertmanagerNotifier(
   if (alertmanager === undefined) return undefined;
   const { address, 'ca': caFile, 'token-file': tokenFile } = alertmanager;
   const ca = caFile === undefined ? undefined : await readTextFile(caFile);
-  const over: Alert[] = [];
-  let [isDue, isWell, told] = [true, true, -Infinity];
+  const resolvedQueue: Alert[] = [];
+  let [isDue, isHealthy, lastSentAt] = [true, true, -Infinity];
   const post = async (alerts: readonly object[]): Promise<void> => {
     const authorization = tokenFile === undefined ? {} : { Authorization: `Bearer ${await readToken(tokenFile)}` };
     const headers = { 'Content-Type': 'application/json', ...authorization };
@@ -45,34 +45,34 @@ export async function createAlertmanagerNotifier(
   return {
     add: (alert) => {
       isDue = true;
-      if (alert.state === 'resolved' && over.length < MAX_QUEUED_RESOLVED_ALERTS) over.push(alert);
+      if (alert.state === 'resolved' && resolvedQueue.length < MAX_QUEUED_RESOLVED_ALERTS) resolvedQueue.push(alert);
     },
     beside: async ({ open }, now) => {
-      if (!isDue && now - told < RESEND_INTERVAL_MS) return;
-      const ended = [...over];
+      if (!isDue && now - lastSentAt < RESEND_INTERVAL_MS) return;
+      const resolved = [...resolvedQueue];
       const alerts = [
-        ...ended.map((alert) => toJson(alert, now, manual)),
+        ...resolved.map((alert) => toJson(alert, now, manual)),
         ...open.map((alert) => toJson(alert, now + ALERT_TTL_MS, manual)),
       ];
       // Reset before sending, so that an alert added during the request triggers another one.
       isDue = false;
       try {
         if (alerts.length > 0) await post(alerts);
-        told = now;
-        over.splice(0, ended.length);
-        if (!isWell) output.say(`Alertmanager at ${address} is accepting alerts again`);
-        isWell = true;
+        lastSentAt = now;
+        resolvedQueue.splice(0, resolved.length);
+        if (!isHealthy) output.say(`Alertmanager at ${address} is accepting alerts again`);
+        isHealthy = true;
       } catch (error) {
         isDue = true;
         // Warn only once, since the request is retried continually.
-        if (isWell) output.warn(`cannot send alerts to ${address}: ${(error as Error).message}`);
-        isWell = false;
+        if (isHealthy) output.warn(`cannot send alerts to ${address}: ${(error as Error).message}`);
+        isHealthy = false;
       }
     },
   };
 }
 
-function toJson(alert: Alert, ends: number, manual: string | undefined): object {
+function toJson(alert: Alert, expiresAt: number, manual: string | undefined): object {
   const { id, rule, severity, what, who, from, why, next, runbook, first } = formatAlertJson(alert, manual);
   return {
     labels: { ...alert.finding.labels, alertname: rule, severity, id, job: 'quorate-watch' },
@@ -83,7 +83,7 @@ function toJson(alert: Alert, ends: number, manual: string | undefined): object 
       ...omitUndefined({ who, from }),
     },
     startsAt: first,
-    endsAt: new Date(ends).toISOString(),
+    endsAt: new Date(expiresAt).toISOString(),
   };
 }
 
@@ -93,18 +93,18 @@ function toJson(alert: Alert, ends: number, manual: string | undefined): object 
  */
 function send(url: URL, options: object, body: string): Promise<void> {
   return new Promise((resolve, reject) => {
-    const sent = (url.protocol === 'https:' ? requestHttps : requestHttp)(url, options, (reply) => {
+    const request = (url.protocol === 'https:' ? requestHttps : requestHttp)(url, options, (reply) => {
       reply.resume();
       const { statusCode = 0 } = reply;
       if (statusCode >= 200 && statusCode < 300) resolve();
       else reject(new Error(`it responded with status ${statusCode}`));
     });
-    sent.on('timeout', () => sent.destroy(new Error('it did not respond in time')));
+    request.on('timeout', () => request.destroy(new Error('it did not respond in time')));
     // Prefer the code: messages of TLS errors can contain data sent by the server.
-    sent.on('error', (error: NodeJS.ErrnoException) => {
+    request.on('error', (error: NodeJS.ErrnoException) => {
       reject(new Error(error.code ?? error.message));
     });
-    sent.end(body);
+    request.end(body);
   });
 }
 

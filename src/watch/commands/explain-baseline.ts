@@ -13,21 +13,21 @@ import { readWatchState } from '../follow/state-file.ts';
 /** `quorate watch --explain`: shows the saved usage baselines of all identities, or of the named ones. */
 export async function explainBaseline(
   { output }: CommandContext,
-  who: readonly string[],
+  names: readonly string[],
   stateFile: string,
   falseAlarms: number,
 ): Promise<ExitStatus> {
-  const normals = await readSavedBaselines(stateFile, falseAlarms);
-  const found = who.length === 0 ? normals : filterBaselinesByIdentity(normals, who);
-  if (who.length > 0 && found.length === 0) {
-    throw new QuorateError('usage', `there is no usage baseline for ${who.join(' ')}`, {
+  const baselines = await readSavedBaselines(stateFile, falseAlarms);
+  const selected = names.length === 0 ? baselines : filterBaselinesByIdentity(baselines, names);
+  if (names.length > 0 && selected.length === 0) {
+    throw new QuorateError('usage', `there is no usage baseline for ${names.join(' ')}`, {
       hint: 'Specify a role, user or entity ID that has at least one day of logs. To list the busiest identities, run quorate watch --explain without arguments.',
     });
   }
-  output.result({ normal: found.map(formatBaselineJson) }, () =>
-    who.length === 0
-      ? formatBaselineOverview(found)
-      : [...groupBaselinesByIdentity(found).values()].flatMap((one) => [...formatWeeklyBaseline(one), '']),
+  output.result({ normal: selected.map(formatBaselineJson) }, () =>
+    names.length === 0
+      ? formatBaselineOverview(selected)
+      : [...groupBaselinesByIdentity(selected).values()].flatMap((one) => [...formatWeeklyBaseline(one), '']),
   );
   return EXIT.done;
 }

@@ -37,13 +37,13 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
   // This lists the mounts in which the token has any capability, and any token may read it (OpenBao 2.7.2, Vault
   // 1.14.0).
   const { auth = {} } = ((await session.read(readPath('readVisibleMounts'))) ?? {}) as Mounts;
-  const found: WatchedApiKey[] = [];
+  const watchedKeys: WatchedApiKey[] = [];
   const add = (role: string, keys: readonly ApiKey[]): void => {
     const replaced = new Set(keys.map(({ replaces }) => replaces));
     for (const key of keys) {
       const { accessor, holder, expires } = key;
       if (expires === undefined || expires <= now || expires - key.created <= MIN_WATCHED_LIFETIME_MS) continue;
-      found.push({
+      watchedKeys.push({
         role,
         accessor,
         holder,
@@ -52,13 +52,13 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
       });
     }
   };
-  for (const [name, about] of Object.entries(auth)) {
+  for (const [name, mountInfo] of Object.entries(auth)) {
     const mount = name.replace(/\/$/, '');
-    if (about?.type === 'approle') {
+    if (mountInfo?.type === 'approle') {
       const path = listPath('approleRoles', { mount_point: mount });
       for (const role of await session.list(path))
         add(`${path}/${role}`, await listSecretIds(session, { mount, role }));
-    } else if (about?.type === 'cert') {
+    } else if (mountInfo?.type === 'cert') {
       const path = listPath('listCertRoles', { mount_point: mount });
       for (const role of await session.list(path)) {
         // Fail if the token may not read the role, which would otherwise appear to have no keys.
@@ -67,7 +67,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
       }
     }
   }
-  return found;
+  return watchedKeys;
 }
 
 interface Mounts {

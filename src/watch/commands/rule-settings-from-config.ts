@@ -9,22 +9,22 @@ const DATABASE = /(?:^|\/)(?:sys\/policies\/acl|auth\/token\/roles)\/quorate-db-
 
 /** Builds the rules' context from `quorate.yaml`: the wallets' MPC nodes, and the paths that their setup writes. */
 export function buildWatchRuleContext(config: Config | undefined): WatchRuleContext {
-  const written = new Set<string>();
+  const setupPaths = new Set<string>();
   const roles = new Map<string, string[]>();
   for (const [wallet, { nodes }] of Object.entries(config?.wallets ?? {})) {
-    const own = Object.entries(nodes).flatMap(([node, described]) => {
-      const prefix = described.namespace === undefined ? '' : `${described.namespace}/`;
-      for (const path of listNodeResourcePaths(wallet, node, described)) written.add(`${prefix}${path}`);
-      return resolveMpcNodeAuth(wallet, node, described)?.role ?? [];
+    const walletRoles = Object.entries(nodes).flatMap(([node, nodeConfig]) => {
+      const prefix = nodeConfig.namespace === undefined ? '' : `${nodeConfig.namespace}/`;
+      for (const path of listNodeResourcePaths(wallet, node, nodeConfig)) setupPaths.add(`${prefix}${path}`);
+      return resolveMpcNodeAuth(wallet, node, nodeConfig)?.role ?? [];
     });
     // If any MPC node's role is not configured, every role could be a node's.
-    if (own.length === Object.keys(nodes).length) roles.set(wallet, own);
+    if (walletRoles.length === Object.keys(nodes).length) roles.set(wallet, walletRoles);
   }
   return {
     wallets: Object.keys(config?.wallets ?? {}),
     nodeRoles: (wallet) => roles.get(wallet),
     writerOf: (path) => {
-      if (written.has(path)) return 'quorate shares setup';
+      if (setupPaths.has(path)) return 'quorate shares setup';
       return DATABASE.test(path) ? 'quorate db setup' : undefined;
     },
   };
@@ -33,10 +33,10 @@ export function buildWatchRuleContext(config: Config | undefined): WatchRuleCont
 function listNodeResourcePaths(
   wallet: string,
   node: string,
-  described: Config['wallets'][string]['nodes'][string],
+  nodeConfig: Config['wallets'][string]['nodes'][string],
 ): string[] {
   try {
-    return buildMpcNodeVaultResources(wallet, node, described).map(({ path }) => path);
+    return buildMpcNodeVaultResources(wallet, node, nodeConfig).map(({ path }) => path);
   } catch (error) {
     // A setup would reject this role, and so cannot have written it.
     if (isQuorateError(error, 'policy')) return [];

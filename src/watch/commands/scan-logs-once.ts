@@ -31,25 +31,25 @@ interface Settings {
 export async function scanAuditLogsOnce(
   context: CommandContext,
   files: readonly string[],
-  judges: Omit<WatcherOptions, 'tell'>,
+  watcherOptions: Omit<WatcherOptions, 'tell'>,
   { since, manual, records }: Settings,
 ): Promise<ExitStatus> {
   const from = since === undefined ? undefined : parseSince(since, Date.now());
   const { warn } = context.output;
   const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
-  const over: Alert[] = [];
-  let judged = 0;
+  const resolved: Alert[] = [];
+  let evaluatedCount = 0;
   const watcher = new AuditLogWatcher({
-    ...judges,
+    ...watcherOptions,
     isRecorded: (finding, entry) => ceremonies?.explain(finding, entry) === true,
     tell: (alert) => {
-      if (alert.state === 'resolved') over.push(alert);
+      if (alert.state === 'resolved') resolved.push(alert);
     },
   });
   const inputs = openAuditLogsFromArguments(files, context);
   const evaluate = (timed: AuditEntryWithTimestamp, log: string): void => {
     if (from !== undefined && timed.at < from) return;
-    judged += 1;
+    evaluatedCount += 1;
     watcher.see(timed, { log });
   };
   const logs = await context.output.progress(
@@ -61,14 +61,14 @@ export async function scanAuditLogsOnce(
   for (const log of findDeletedLogs(logs.map(({ name }) => name)).keys()) {
     watcher.report(createMissingLogFinding(log, 'deleted', Date.now()));
   }
-  const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
+  const alerts = [...resolved, ...watcher.open].toSorted((a, b) => a.first - b.first);
   assertReadableAuditLogs(alerts, logs);
   printScanResult(context, alerts, logs, manual);
-  if (judged === 0)
+  if (evaluatedCount === 0)
     context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${EMPTY_LOG_HINT}`);
   const gaps = logs.flatMap(describeAuditLogGaps);
   if (gaps.length > 0) warn(`${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
-  return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
+  return alerts.length > 0 || evaluatedCount === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
 }
 
 /** A server that is in use always writes audit entries. */
@@ -101,12 +101,12 @@ function assertReadableAuditLogs(alerts: readonly Alert[], logs: readonly AuditL
       hint: 'Use another copy of the log, or decompress the readable part into a file and pass that file.',
     });
   }
-  const isAlone = alerts.length === 0 && logs.every(({ isOfServer }) => isOfServer);
-  const strange = logs.find(
-    ({ lines, evaluated, isOfServer }) => isAlone || (lines > 0 && evaluated === 0 && !isOfServer),
+  const hasOnlyServerLogs = alerts.length === 0 && logs.every(({ isOfServer }) => isOfServer);
+  const invalidLog = logs.find(
+    ({ lines, evaluated, isOfServer }) => hasOnlyServerLogs || (lines > 0 && evaluated === 0 && !isOfServer),
   );
-  if (strange === undefined) return;
-  throw new QuorateError('file-invalid', `${strange.name} contains no readable audit entry`, {
+  if (invalidLog === undefined) return;
+  throw new QuorateError('file-invalid', `${invalidLog.name} contains no readable audit entry`, {
     hint: `Pass the audit device's file_path; the server log is not enough. ${UNREADABLE_LOG_HINT}`,
   });
 }

@@ -61,7 +61,7 @@ export const command = defineCommand({
     { command: 'quorate watch --once --since 24h --format json -', text: 'read standard input, and print JSON' },
     { command: 'quorate watch -', text: 'follow a pipe, as from kubectl logs -f or journalctl -f' },
   ],
-  async run(context, values, given) {
+  async run(context, values, args) {
     const config = await context.config();
     const settings: AuditWatchConfig = config?.watch ?? {
       ...{ logs: [], exceptions: [], rules: [] },
@@ -75,19 +75,19 @@ export const command = defineCommand({
     };
     findAlertRulesThatNeverMatch(settings.rules).forEach(reportDeadRule);
     for (const problem of findAlertExceptionsThatNeverMatch(settings)) warn(problem);
-    const judges = {
+    const watcherOptions = {
       rules: createWatchRules(buildWatchRuleContext(config), settings, reportDeadRule),
       isExpected: createAlertExceptionMatcher(settings.exceptions),
     };
     if (values.explain === true) {
       return explainBaseline(
         context,
-        given,
+        args,
         await resolveStateFile(context, values.state),
         settings['false-alarms-a-month'],
       );
     }
-    const files = given.length > 0 ? given : settings.logs;
+    const files = args.length > 0 ? args : settings.logs;
     if (files.length === 0) {
       throw new QuorateError('usage', 'no audit log was specified', {
         hint: 'Pass the audit log files, or list them in quorate.yaml under watch: logs.',
@@ -96,7 +96,7 @@ export const command = defineCommand({
     const { manual } = settings;
     if (values.once === true) {
       if (values.state !== undefined) throw new QuorateError('usage', '--state cannot be combined with --once');
-      const exit = await scanAuditLogsOnce(context, files, judges, {
+      const exit = await scanAuditLogsOnce(context, files, watcherOptions, {
         since: values.since,
         manual,
         records: config?.records,
@@ -111,7 +111,7 @@ export const command = defineCommand({
     });
     const peers = cluster?.peers ?? [];
     const hasLogin = values.login !== undefined || settings.auth !== undefined;
-    const keys =
+    const expiringKeyRule =
       hasLogin && cluster !== undefined ? new ExpiringApiKeyRule(createApiKeyLister(context, cluster)) : undefined;
     const alertmanager = await createAlertmanagerNotifier(settings, context);
     const stateFile = await resolveStateFile(context, values.state);
@@ -123,40 +123,41 @@ export const command = defineCommand({
     });
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
-    if (keys === undefined) output.say('Not checking API key expiry: to enable that, set watch: auth in quorate.yaml');
-    const sayUnwatched = (name: string): void => {
+    if (expiringKeyRule === undefined)
+      output.say('Not checking API key expiry: to enable that, set watch: auth in quorate.yaml');
+    const warnUnwatched = (name: string): void => {
       output.warn(`the audit log of ${name} is not among the watched logs: requests that it serves are not monitored`);
     };
-    const canary = peers.length === 0 ? undefined : new AuditLogCanary(peers, signal, sayUnwatched);
+    const canary = peers.length === 0 ? undefined : new AuditLogCanary(peers, signal, warnUnwatched);
     const rekeys = new RekeyPoller(signal, (name) => {
       output.warn(`cannot poll ${name} for rekey operations: also pass its server log, which records them`);
     });
-    const metrics = new WatchMetrics(judges.rules.spike, Date.now, keys);
-    const served =
+    const metrics = new WatchMetrics(watcherOptions.rules.spike, Date.now, expiringKeyRule);
+    const metricsServer =
       values.metrics === undefined
         ? undefined
         : await serveMetrics(parseMetricsAddress(values.metrics), () => metrics.text);
     const { records } = config ?? {};
     const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
-    const underWay = ceremonies === undefined ? undefined : new DeferredFindingQueue(ceremonies);
+    const deferredFindings = ceremonies === undefined ? undefined : new DeferredFindingQueue(ceremonies);
     const busy = (): QuorateError =>
       new QuorateError('usage', `another quorate watch process is using ${stateFile}`, {
         hint: 'Give each process a separate --state FILE.',
       });
-    const end = await withFileLock(`${stateFile}.lock`, { patience: 5000, busy }, () =>
+    const outcome = await withFileLock(`${stateFile}.lock`, { patience: 5000, busy }, () =>
       followAuditLogs({
-        ...judges,
+        ...watcherOptions,
         rules: {
-          ...judges.rules,
-          ...omitUndefined({ canary, 'ceremonies': underWay, 'expiring-key': keys }),
+          ...watcherOptions.rules,
+          ...omitUndefined({ canary, 'ceremonies': deferredFindings, 'expiring-key': expiringKeyRule }),
           metrics,
         },
-        ...(underWay === undefined ? {} : { isRecorded: underWay.takes }),
+        ...(deferredFindings === undefined ? {} : { isRecorded: deferredFindings.takes }),
         logs,
         stateFile,
         signal,
         beside: [
-          ...[metrics, underWay, keys, alertmanager].flatMap((one) => one?.beside ?? []),
+          ...[metrics, deferredFindings, expiringKeyRule, alertmanager].flatMap((one) => one?.beside ?? []),
           ...(canary === undefined
             ? []
             : [createSealStatusMonitor(peers, signal, rekeys, ceremonies), rekeys.beside, canary.beside]),
@@ -167,8 +168,8 @@ export const command = defineCommand({
           metrics.tell(alert);
         },
       }),
-    ).finally(() => served?.close());
-    return end === 'ended' ? EXIT.unverified : EXIT.done;
+    ).finally(() => metricsServer?.close());
+    return outcome === 'ended' ? EXIT.unverified : EXIT.done;
   },
 });
 
@@ -176,16 +177,16 @@ export const command = defineCommand({
 async function connectWatchedCluster(
   context: CommandContext,
   config: Config | undefined,
-  choice: ClusterSelection,
+  selection: ClusterSelection,
 ): Promise<ConnectedCluster | undefined> {
   const { env } = context;
-  const isNamed = choice.address !== undefined || (env['BAO_ADDR'] ?? env['VAULT_ADDR']) !== undefined;
-  return config === undefined && !isNamed ? undefined : context.cluster(choice);
+  const hasAddress = selection.address !== undefined || (env['BAO_ADDR'] ?? env['VAULT_ADDR']) !== undefined;
+  return config === undefined && !hasAddress ? undefined : context.cluster(selection);
 }
 
 /** Returns the state file: `--state`, else in systemd's StateDirectory, else in the user's XDG state folder. */
-async function resolveStateFile({ env, cwd }: CommandContext, named: string | undefined): Promise<string> {
-  if (named !== undefined) return resolve(cwd, named);
+async function resolveStateFile({ env, cwd }: CommandContext, stateOption: string | undefined): Promise<string> {
+  if (stateOption !== undefined) return resolve(cwd, stateOption);
   const home = env['XDG_STATE_HOME'] ?? join(env['HOME'] ?? cwd, '.local/state');
   const file = join(env['STATE_DIRECTORY'] ?? join(home, 'quorate'), 'watch.json');
   await ensurePrivateFolder(dirname(file));

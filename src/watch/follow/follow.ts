@@ -59,15 +59,15 @@ export async function followAuditLogs({
   stateFile,
   beside = [],
   signal,
-  ...judges
+  ...watcherOptions
 }: FollowOptions): Promise<'stopped' | 'ended'> {
   const state = await readWatchState(stateFile);
   const unsaved = { alerts: false };
   const tell = (alert: Alert): void => {
-    judges.tell(alert);
+    watcherOptions.tell(alert);
     unsaved.alerts = true;
   };
-  const watcher = new AuditLogWatcher({ ...judges, tell }, state);
+  const watcher = new AuditLogWatcher({ ...watcherOptions, tell }, state);
   const running = new Set<WatchBackgroundTask>();
   const deleted = findDeletedLogs(logs.flatMap(({ log, stream }) => (stream === undefined ? [log] : [])));
   const followed = logs.map(({ stream, ...source }): FollowedLog => {
@@ -80,22 +80,22 @@ export async function followAuditLogs({
     return { source, reader, missingSince: Date.now() };
   });
   const files = followed.flatMap(({ reader }) => (reader instanceof LogFileFollower ? [reader] : []));
-  let saved = 0;
+  let savedAt = 0;
   const save = async (): Promise<void> => {
     unsaved.alerts = false;
-    saved = Date.now();
+    savedAt = Date.now();
     const positions = Object.fromEntries(files.map((file) => [file.path, file.save()]));
     await writeWatchState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
   };
-  const runBeside = (now: number): void => {
-    for (const work of beside.filter((one) => !running.has(one))) {
-      running.add(work);
-      void work(watcher, now).finally(() => running.delete(work));
+  const startBackgroundTasks = (now: number): void => {
+    for (const task of beside.filter((one) => !running.has(one))) {
+      running.add(task);
+      void task(watcher, now).finally(() => running.delete(task));
     }
   };
   /** @returns whether the log has more entries. */
   const readTurn = async ({ source, reader }: FollowedLog): Promise<boolean> => {
-    for (const end = Date.now() + MAX_TURN_MS; Date.now() < end && !signal.aborted;) {
+    for (const deadline = Date.now() + MAX_TURN_MS; Date.now() < deadline && !signal.aborted;) {
       const entries = await reader.next(Date.now());
       if (entries === undefined) return false;
       const now = Date.now();
@@ -113,17 +113,17 @@ export async function followAuditLogs({
       const isLast = hasEnded();
       for (const log of followed) checkLog(log, watcher, Date.now());
       if (isLast) break;
-      runBeside(Date.now());
+      startBackgroundTasks(Date.now());
       watcher.pass(Date.now());
-      if (unsaved.alerts || Date.now() - saved > SAVE_INTERVAL_MS) await save();
+      if (unsaved.alerts || Date.now() - savedAt > SAVE_INTERVAL_MS) await save();
       await pause(hasMore ? 0 : POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
     const isEnded = hasEnded() && !signal.aborted;
     if (isEnded) {
       watcher.finish();
       // Findings that wait for a ceremony's record, and alerts that wait for the Alertmanager, still have to go out.
-      for (const end = Date.now() + FLUSH_MS; Date.now() < end;) {
-        runBeside(Date.now());
+      for (const deadline = Date.now() + FLUSH_MS; Date.now() < deadline;) {
+        startBackgroundTasks(Date.now());
         await pause(POLL_INTERVAL_MS);
       }
     }

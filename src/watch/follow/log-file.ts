@@ -13,12 +13,7 @@ import { dirname } from 'node:path';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { AuditLogParser, type AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
-import {
-  type LogFingerprint,
-  readLogFingerprint,
-  type FingerprintedLogFile,
-  listLogRotations,
-} from './log-fingerprint.ts';
+import { type LogFingerprint, readLogFingerprint, type FingerprintedLogFile, listLogFiles } from './log-fingerprint.ts';
 
 const READ_CHUNK_BYTES = 1 << 20;
 const LINE_FEED = 0x0a;
@@ -69,20 +64,20 @@ export class LogFileFollower {
   readonly #archives: Archive[] = [];
   #segments: Segment[] = [];
   #newest: number;
-  #unpacking:
+  #decompression:
     | { readonly pieces: AsyncGenerator<Buffer, undefined>; readonly lines: AuditLogParser; position: number }
     | undefined;
   #isLost = false;
   #unreadable = 0;
 
   /**
-   * @param memory the saved checkpoint. Without one, reading starts at the end of the log.
+   * @param checkpoint the saved checkpoint. Without one, reading starts at the end of the log.
    * @param deleted a path in `/proc` to a deleted file of this log that the server still has open.
    */
-  constructor(path: string, memory: LogCheckpoint | undefined, now: number, deleted?: string) {
+  constructor(path: string, checkpoint: LogCheckpoint | undefined, now: number, deleted?: string) {
     this.path = path;
-    this.#newest = memory?.newest ?? now;
-    if (memory !== undefined) this.#resume(memory);
+    this.#newest = checkpoint?.newest ?? now;
+    if (checkpoint !== undefined) this.#resume(checkpoint);
     else this.#segments = [...findRotatedFileInUse(path), path].flatMap((one) => open(one) ?? []).map(seekToEnd);
     const segment = deleted === undefined ? undefined : open(deleted);
     if (segment !== undefined) this.#segments.unshift(seekToEnd(segment));
@@ -90,13 +85,13 @@ export class LogFileFollower {
 
   /** Returns the entries in up to the next megabyte, or undefined if there is no new data. */
   async next(now: number): Promise<readonly AuditEntryWithTimestamp[] | undefined> {
-    this.#look();
-    if (this.#archives.length > 0) return this.#unpack();
+    this.#detectRotation();
+    if (this.#archives.length > 0) return this.#readArchive();
     for (const segment of this.#segments) {
-      const found = this.#readOn(segment, now);
-      if (found !== undefined) return found;
+      const entries = this.#readSegment(segment, now);
+      if (entries !== undefined) return entries;
     }
-    this.#closeOld(now);
+    this.#closeIdleSegments(now);
     return undefined;
   }
 
@@ -130,13 +125,13 @@ export class LogFileFollower {
 
   save(): LogCheckpoint {
     const [first, ...rest] = this.#archives;
-    const { position = 0, lines } = this.#unpacking ?? {};
-    const reached =
+    const { position = 0, lines } = this.#decompression ?? {};
+    const currentArchive =
       first === undefined ? [] : [{ ...first, offset: Math.max(first.offset, position - (lines?.pendingBytes ?? 0)) }];
     const open = this.#segments.flatMap((segment) =>
       segment.head === undefined ? [] : [{ head: segment.head, offset: segment.position - segment.lines.pendingBytes }],
     );
-    const archives = [...reached, ...rest].map(({ head, offset }) => ({ head, offset }));
+    const archives = [...currentArchive, ...rest].map(({ head, offset }) => ({ head, offset }));
     return { places: [...archives, ...open], newest: this.#newest };
   }
 
@@ -146,12 +141,12 @@ export class LogFileFollower {
 
   /** Finds the checkpoint's files under their current names, and any newer files. */
   #resume({ places, newest }: LogCheckpoint): void {
-    const files = listLogRotations(this.path);
+    const files = listLogFiles(this.path);
     this.#isLost = places.some(({ head }) => !files.some((one) => one.head.hash === head.hash));
     for (const file of files) {
-      const place = places.find(({ head }) => head.hash === file.head.hash);
+      const savedPosition = places.find(({ head }) => head.hash === file.head.hash);
       const isNew = file.head.time > newest || file.path === this.path;
-      if (place !== undefined || isNew) this.#add(file, place?.offset ?? 0);
+      if (savedPosition !== undefined || isNew) this.#add(file, savedPosition?.offset ?? 0);
     }
   }
 
@@ -159,7 +154,7 @@ export class LogFileFollower {
   #addMissed(): void {
     for (const segment of this.#segments) segment.head ??= readLogFingerprint(segment.descriptor);
     const known = new Set([...this.#segments, ...this.#archives].map(({ head }) => head?.hash));
-    for (const file of listLogRotations(this.path)) {
+    for (const file of listLogFiles(this.path)) {
       if (file.path !== this.path && file.head.time > this.#newest && !known.has(file.head.hash)) this.#add(file, 0);
     }
   }
@@ -177,36 +172,36 @@ export class LogFileFollower {
   }
 
   /** Detects a new file at the path, and truncated files. */
-  #look(): void {
+  #detectRotation(): void {
     for (const segment of [...this.#segments]) {
       const { size, mtimeMs } = fstatSync(segment.descriptor);
       if (size < segment.position || !hasSameFingerprint(segment)) {
-        this.#beginAnew(segment);
+        this.#restartSegment(segment);
       } else if (segment.head === undefined && mtimeMs !== segment.changed) {
         // The file has received its first lines, or did and was truncated immediately.
         segment.changed = mtimeMs;
         this.#addMissed();
       }
     }
-    const there = statIfExists(this.path);
-    if (there === undefined || this.#segments.some(({ id }) => id === getFileId(there))) return;
+    const stats = statIfExists(this.path);
+    if (stats === undefined || this.#segments.some(({ id }) => id === getFileId(stats))) return;
     this.#addMissed();
     const segment = open(this.path);
     if (segment !== undefined) this.#segments.push(segment);
   }
 
   /** Restarts a file after copy-and-truncate. Its unread lines are read from the copy. */
-  #beginAnew(segment: Segment): void {
+  #restartSegment(segment: Segment): void {
     const { head, position, lines } = segment;
     this.#unreadable += lines.takeUnreadable();
     Object.assign(segment, { head: undefined, position: 0, lines: new AuditLogParser(), changed: 0 });
-    const copy = listLogRotations(this.path).find((one) => one.head.hash === head?.hash);
+    const copy = listLogFiles(this.path).find((one) => one.head.hash === head?.hash);
     if (copy !== undefined) this.#add(copy, position - lines.pendingBytes);
     else if (head !== undefined) this.#isLost = true;
     this.#addMissed();
   }
 
-  #readOn(segment: Segment, now: number): readonly AuditEntryWithTimestamp[] | undefined {
+  #readSegment(segment: Segment, now: number): readonly AuditEntryWithTimestamp[] | undefined {
     if (segment.head === undefined) {
       segment.head = readLogFingerprint(segment.descriptor);
       this.#newest = Math.max(this.#newest, segment.head?.time ?? 0);
@@ -221,32 +216,32 @@ export class LogFileFollower {
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
-  async #unpack(): Promise<readonly AuditEntryWithTimestamp[]> {
+  async #readArchive(): Promise<readonly AuditEntryWithTimestamp[]> {
     const [archive] = this.#archives;
     if (archive === undefined) return [];
-    this.#unpacking ??= {
+    this.#decompression ??= {
       pieces: decompress(createReadStream(archive.path, { highWaterMark: READ_CHUNK_BYTES })),
       lines: new AuditLogParser(),
       position: 0,
     };
-    const { pieces, lines, position } = this.#unpacking;
-    const piece = await pieces.next().catch((error: unknown) => {
+    const { pieces, lines, position } = this.#decompression;
+    const chunk = await pieces.next().catch((error: unknown) => {
       if (!(error instanceof CorruptArchiveError)) throw toFileError(archive.path, error);
       this.#isLost = true;
       return { done: true } as const;
     });
-    if (piece.done !== true) {
-      this.#unpacking.position += piece.value.length;
-      return lines.push(piece.value.subarray(Math.min(Math.max(archive.offset - position, 0), piece.value.length)));
+    if (chunk.done !== true) {
+      this.#decompression.position += chunk.value.length;
+      return lines.push(chunk.value.subarray(Math.min(Math.max(archive.offset - position, 0), chunk.value.length)));
     }
     const last = lines.end();
     this.#unreadable += lines.takeUnreadable();
-    this.#unpacking = undefined;
+    this.#decompression = undefined;
     this.#archives.shift();
     return last;
   }
 
-  #closeOld(now: number): void {
+  #closeIdleSegments(now: number): void {
     const last = this.#segments.at(-1);
     if (last === undefined || last.position === 0) return;
     this.#segments = this.#segments.filter((segment) => {
@@ -271,7 +266,7 @@ function findRotatedFileInUse(log: string): string[] {
   }
   const current = statIfExists(log);
   const modified = (path: string): number => statIfExists(path)?.mtimeMs ?? 0;
-  const rotated = listLogRotations(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
+  const rotated = listLogFiles(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
   const latest = rotated.toSorted((a, b) => modified(a) - modified(b)).slice(-1);
   return latest.filter((path) => current === undefined || current.size === 0 || modified(path) > current.mtimeMs);
 }

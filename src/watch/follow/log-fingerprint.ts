@@ -44,17 +44,17 @@ export interface FingerprintedLogFile {
  * Lists a log and its rotated files (`audit.log`, `audit.log.1`, `audit.log-20261224.gz`), oldest first. Skips empty
  * and unreadable files.
  */
-export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
+export function listLogFiles(log: string): readonly FingerprintedLogFile[] {
   // Kubernetes rotates the file that the link in /var/log/containers points to.
   const target = existsSync(log) ? realpathSync(log) : log;
   const folder = dirname(target);
-  const found = (existsSync(folder) ? readdirSync(folder) : [])
+  const files = (existsSync(folder) ? readdirSync(folder) : [])
     .filter((name) => name.startsWith(basename(target)))
     .flatMap((name) => fingerprintFile(name === basename(target) ? log : join(folder, name)) ?? []);
   // During copy-and-truncate, two files have the same fingerprint. The log itself is the complete one.
-  const own = found.find(({ path }) => path === log);
-  return found
-    .filter((one) => one === own || one.head.hash !== own?.head.hash)
+  const liveLog = files.find(({ path }) => path === log);
+  return files
+    .filter((one) => one === liveLog || one.head.hash !== liveLog?.head.hash)
     .toSorted((a, b) => a.head.time - b.head.time);
 }
 

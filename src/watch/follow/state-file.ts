@@ -32,8 +32,8 @@ export async function readWatchState(file: string): Promise<State | undefined> {
     if (isQuorateError(error, 'file-missing')) return undefined;
     if (isQuorateError(error)) throw error;
   }
-  const read = v.safeParse(schema, stored);
-  if (read.success) return read.output;
+  const parsed = v.safeParse(schema, stored);
+  if (parsed.success) return parsed.output;
   throw new QuorateError('file-invalid', `${file} is corrupt, or is not a quorate watch state file`, {
     hint: 'Move the state file away to restart at the end of the logs. Check the earlier entries with quorate watch --once.',
   });

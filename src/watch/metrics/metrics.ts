@@ -14,23 +14,23 @@ const LIMITS_CACHE_TTL_MS = 60_000;
 export class WatchMetrics implements WatchRule {
   /** Canary requests are not counted as entries, but show that the log is being written. */
   readonly hearsCanaries = true;
-  readonly #learnt: { readonly baseline: UsageBaseline };
+  readonly #spikeRule: { readonly baseline: UsageBaseline };
   readonly #keys: { readonly next: number | undefined };
   #open: readonly Alert[] = [];
   readonly #clock: () => number;
   readonly #start: number;
-  readonly #told = new Map<string, { readonly rule: string; readonly severity: AlertSeverity; count: number }>();
+  readonly #alertCounts = new Map<string, { readonly rule: string; readonly severity: AlertSeverity; count: number }>();
   #entries = 0;
-  #last: number | undefined;
+  #lastEntryAt: number | undefined;
   #lag = 0;
   #limits: { readonly at: number; readonly samples: readonly MetricSample[] } | undefined;
 
   constructor(
-    learnt: { readonly baseline: UsageBaseline },
+    spikeRule: { readonly baseline: UsageBaseline },
     clock = Date.now,
     keys: { readonly next: number | undefined } = { next: undefined },
   ) {
-    this.#learnt = learnt;
+    this.#spikeRule = spikeRule;
     this.#keys = keys;
     this.#clock = clock;
     this.#start = clock();
@@ -43,16 +43,16 @@ export class WatchMetrics implements WatchRule {
 
   see(entry: AuditEntry, at: number, _report: FindingReporter): void {
     if (!isCanaryRequest(entry)) this.#entries += 1;
-    this.#last = Math.max(at, this.#last ?? at);
+    this.#lastEntryAt = Math.max(at, this.#lastEntryAt ?? at);
     this.#lag = Math.max(0, this.#clock() - at);
   }
 
   tell({ state, finding: { rule, severity } }: Alert): void {
     if (state !== 'opened') return;
     const key = `${rule} ${severity}`;
-    const told = this.#told.get(key) ?? { rule, severity, count: 0 };
-    told.count += 1;
-    this.#told.set(key, told);
+    const counter = this.#alertCounts.get(key) ?? { rule, severity, count: 0 };
+    counter.count += 1;
+    this.#alertCounts.set(key, counter);
   }
 
   get text(): string {
@@ -65,7 +65,7 @@ export class WatchMetrics implements WatchRule {
         name: 'quorate_watch_alerts_total',
         type: 'counter',
         help: 'Alerts since quorate watch started, by rule and severity.',
-        samples: [...this.#told.values()].map(({ rule, severity, count }) => ({
+        samples: [...this.#alertCounts.values()].map(({ rule, severity, count }) => ({
           labels: { rule, severity },
           value: count,
         })),
@@ -89,7 +89,7 @@ export class WatchMetrics implements WatchRule {
         name: 'quorate_watch_last_entry_timestamp_seconds',
         type: 'gauge',
         help: 'Unix time of the newest audit entry, or of the process start if there is none yet.',
-        samples: [{ value: (this.#last ?? this.#start) / 1000 }],
+        samples: [{ value: (this.#lastEntryAt ?? this.#start) / 1000 }],
       },
       {
         name: 'quorate_watch_lag_seconds',
@@ -101,7 +101,7 @@ export class WatchMetrics implements WatchRule {
         name: 'quorate_watch_normal_limit',
         type: 'gauge',
         help: 'Spike alert threshold (requests per ten minutes) in the busiest hour of the week. Quantile 0.5 is the median of all monitored identities, 1 the maximum.',
-        samples: this.#normalLimits(),
+        samples: this.#thresholdSamples(),
       },
       {
         name: 'quorate_watch_next_key_expiry_timestamp_seconds',
@@ -112,18 +112,18 @@ export class WatchMetrics implements WatchRule {
     ];
   }
 
-  #normalLimits(): readonly MetricSample[] {
+  #thresholdSamples(): readonly MetricSample[] {
     const now = this.#clock();
     if (this.#limits !== undefined && now - this.#limits.at < LIMITS_CACHE_TTL_MS) return this.#limits.samples;
-    const all = this.#learnt.baseline.normal();
+    const baselines = this.#spikeRule.baseline.normal();
     const samples = REQUEST_KINDS.flatMap((kind) => {
-      const limits = all
+      const limits = baselines
         .filter((one) => one.kind === kind)
         .map((one) => Math.max(...one.limits))
         .sort((one, other) => one - other);
-      return [0.5, 1].flatMap((share) => {
-        const value = limits[Math.ceil(share * limits.length) - 1];
-        return value === undefined ? [] : [{ labels: { kind, quantile: share.toString() }, value }];
+      return [0.5, 1].flatMap((quantile) => {
+        const value = limits[Math.ceil(quantile * limits.length) - 1];
+        return value === undefined ? [] : [{ labels: { kind, quantile: quantile.toString() }, value }];
       });
     });
     this.#limits = { at: now, samples };

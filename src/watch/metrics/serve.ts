@@ -28,11 +28,11 @@ export interface MetricsServer {
  * Serves only `GET /metrics`.
  * @throws QuorateError `usage` if it cannot listen on the address.
  */
-export async function serveMetrics({ host, port }: Endpoint, text: () => string): Promise<MetricsServer> {
+export async function serveMetrics({ host, port }: Endpoint, renderMetrics: () => string): Promise<MetricsServer> {
   const server = createServer((request, response) => {
-    const isAsked = request.method === 'GET' && request.url?.replace(/\?.*$/, '') === '/metrics';
-    response.writeHead(isAsked ? 200 : 404, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
-    response.end(isAsked ? text() : 'The metrics are at /metrics.\n');
+    const isMetricsRequest = request.method === 'GET' && request.url?.replace(/\?.*$/, '') === '/metrics';
+    response.writeHead(isMetricsRequest ? 200 : 404, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
+    response.end(isMetricsRequest ? renderMetrics() : 'The metrics are at /metrics.\n');
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {

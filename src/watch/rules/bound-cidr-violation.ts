@@ -106,14 +106,14 @@ class KnownAppRoles {
 
   learn(entry: AuditEntry): void {
     const { request, response } = entry;
-    const [, named, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(getMountRelativePath(entry)) ?? [];
-    const name = isLoginRequest(entry) ? getAuthRoleName(entry) : named?.toLowerCase();
+    const [, pathRoleName, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(getMountRelativePath(entry)) ?? [];
+    const name = isLoginRequest(entry) ? getAuthRoleName(entry) : pathRoleName?.toLowerCase();
     if (name === undefined) return;
     const role = `${getRequestMountPath(entry)}role/${name}`;
     const isReplaced =
       rest === 'role-id' ? request.operation === 'update' : request.operation === 'delete' && rest === undefined;
     if (isReplaced) for (const [key, one] of this.#roles.entries) if (one === role) this.#roles.delete(key);
-    const data = named === undefined ? request.data : response?.data;
+    const data = pathRoleName === undefined ? request.data : response?.data;
     for (const key of [digest(data?.['role_id']), digest(data?.['secret_id'])])
       if (key !== '') this.#roles.set(key, role);
   }

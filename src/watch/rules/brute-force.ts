@@ -21,21 +21,21 @@ const tally = v.object({ since: v.number(), count: v.number() });
 
 /** Detects repeated failed logins from one address, or for one user name from several addresses. */
 export function createBruteForceRule(): WatchRule {
-  const known = new LruMap(MAX_TRACKED_SOURCES, tally);
+  const counters = new LruMap(MAX_TRACKED_SOURCES, tally);
   return {
     see(entry, at, report) {
       if (!isLoginRequest(entry) || !isRefusedRequest(entry)) return;
       for (const key of listCounterKeys(entry)) {
-        const { since, count } = known.get(key, () => ({ since: at, count: 0 }));
-        const now = at - since > WINDOW_MS ? { since: at, count: 1 } : { since, count: count + 1 };
-        known.set(key, now);
-        if (now.count < FAILED_LOGIN_THRESHOLD) continue;
-        const what = `${now.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
+        const { since, count } = counters.get(key, () => ({ since: at, count: 0 }));
+        const counter = at - since > WINDOW_MS ? { since: at, count: 1 } : { since, count: count + 1 };
+        counters.set(key, counter);
+        if (counter.count < FAILED_LOGIN_THRESHOLD) continue;
+        const what = `${counter.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
         report(createFindingFromEntry(ADVICE, entry, at, { subject: key, what }));
       }
     },
-    ...known.memory,
-    save: () => known.entries.filter(([, { count }]) => count > 1),
+    ...counters.memory,
+    save: () => counters.entries.filter(([, { count }]) => count > 1),
   };
 }
 

@@ -8,7 +8,7 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { ConfigurationChangeKind } from './vault-path-categories.ts';
-import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {
@@ -38,7 +38,7 @@ const SEVERITIES: Readonly<Record<string, AlertSeverity>> = {
 export function createConfigurationChangeRule(
   findWriter: (path: string) => string | undefined = () => undefined,
 ): WatchRule {
-  const subjectFor = createChangeKeyBuilder();
+  const buildSubject = createChangeSubjectBuilder();
   return {
     see(entry, at, report) {
       const change = classifyRequest(entry);
@@ -50,7 +50,7 @@ export function createConfigurationChangeRule(
       const request = describeAuditedRequest(entry, writer === undefined ? '' : `, as ${writer} does`);
       const what = isRefusedRequest(entry) ? `attempt to change auditing: ${request}` : `${change} changed: ${request}`;
       report(
-        createFindingFromEntry(ADVICE, entry, at, { subject: subjectFor(entry), severity, what, labels: { change } }),
+        createFindingFromEntry(ADVICE, entry, at, { subject: buildSubject(entry), severity, what, labels: { change } }),
       );
     },
   };

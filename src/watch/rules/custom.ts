@@ -11,7 +11,7 @@ import {
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
 
 /**
  * Creates a rule from `quorate.yaml`, which reports requests for the given paths.
@@ -23,7 +23,7 @@ export function createCustomRule(
 ): WatchRule {
   const advice: AlertRuleTemplate = { rule: name, severity, why, next, quiet: 3600 };
   const pattern = compilePathPatterns(paths);
-  const subjectFor = createChangeKeyBuilder();
+  const buildSubject = createChangeSubjectBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {
@@ -31,7 +31,7 @@ export function createCustomRule(
       const path = getNamespacedPath(entry);
       if (!(operations?.some((one) => one === operation) ?? true)) return;
       if (pattern.test(path)) {
-        const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, path);
+        const subject = isWriteRequest(entry) ? buildSubject(entry) : buildAlertDeduplicationKey(entry, path);
         report(createFindingFromEntry(advice, entry, at, { subject, what: describeAuditedRequest(entry) }));
         return;
       }

@@ -1,6 +1,6 @@
 import { type AlertRuleTemplate, describeAuditedRequest, createFindingFromEntry, type WatchRule } from '../rule.ts';
 import type { KeyMaterialRequestCategory } from './vault-path-categories.ts';
-import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {
@@ -19,14 +19,14 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports that a key or a CA leaves the server or is deleted, and refused attempts. */
 export function createKeyMaterialRule(): WatchRule {
-  const subjectFor = createChangeKeyBuilder();
+  const buildSubject = createChangeSubjectBuilder();
   return {
     see(entry, at, report) {
       const action = classifyRequest(entry);
       const description = DESCRIPTIONS[action];
       if (description === undefined) return;
       const what = `${description}: ${describeAuditedRequest(entry)}`;
-      report(createFindingFromEntry(ADVICE, entry, at, { subject: subjectFor(entry), what, labels: { action } }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject: buildSubject(entry), what, labels: { action } }));
     },
   };
 }

@@ -23,29 +23,29 @@ const ROAMING_AUTH_METHODS = new Set(['jwt', 'kubernetes']);
  * Detects a login from a network that the identity has not used before. Its first network is learnt without an alert.
  */
 export function createNewNetworkRule(): WatchRule {
-  const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
+  const networksByIdentity = new LruMap(MAX_IDENTITIES, v.array(v.string()));
   return {
     see(entry, at, report) {
       const { remote_address: address, mount_type: method = '' } = entry.request;
-      const who = getClientIdentity(entry);
+      const identity = getClientIdentity(entry);
       if (
-        who === undefined ||
+        identity === undefined ||
         address === undefined ||
         !isLoginRequest(entry) ||
         isRefusedRequest(entry) ||
         ROAMING_AUTH_METHODS.has(method)
       )
         return;
-      const networks = known.get(who, () => []);
+      const networks = networksByIdentity.get(identity, () => []);
       const network = toNetworkPrefix(address);
       if (networks.includes(network) || networks.length === MAX_NETWORKS_PER_IDENTITY) return;
       networks.push(network);
       if (networks.length === 1) return;
       const what = `first login of this identity from the network ${network}`;
       const releasedWhat = `a login from ${network}, where it never came from`;
-      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
+      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${identity} ${network}`, what, releasedWhat }));
     },
-    ...known.memory,
+    ...networksByIdentity.memory,
   };
 }
 

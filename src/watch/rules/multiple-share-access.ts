@@ -17,22 +17,22 @@ const MAX_STORES_PER_IDENTITY = 16;
 
 /** Detects one identity that requests the key shares of several MPC nodes, regardless of its policies. */
 export function createMultipleShareAccessRule(shares: WalletSharePathDetector): WatchRule {
-  const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
+  const storesByIdentity = new LruMap(MAX_IDENTITIES, v.array(v.string()));
   return {
     see(entry, at, report) {
       const share = shares.find(entry);
-      const who = getClientIdentity(entry);
-      if (share === undefined || who === undefined) return;
+      const identity = getClientIdentity(entry);
+      if (share === undefined || identity === undefined) return;
       const { wallet, store } = share;
-      const places = known.get(`${who} ${wallet}`, () => []);
+      const stores = storesByIdentity.get(`${identity} ${wallet}`, () => []);
       const path = getNamespacedPath(entry);
       // Saved state may contain full paths instead of KV store mounts.
-      const isKnown = places.some((one) => one === store || one.startsWith(`${store}data/${wallet}/`));
-      if (!isKnown && places.length < MAX_STORES_PER_IDENTITY) places.push(store);
-      if (places.length < 2) return;
-      const what = `key shares of ${places.length} nodes of the wallet ${wallet}, the last at ${path}`;
-      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${who} ${wallet}`, what, labels: { wallet } }));
+      const isKnown = stores.some((one) => one === store || one.startsWith(`${store}data/${wallet}/`));
+      if (!isKnown && stores.length < MAX_STORES_PER_IDENTITY) stores.push(store);
+      if (stores.length < 2) return;
+      const what = `key shares of ${stores.length} nodes of the wallet ${wallet}, the last at ${path}`;
+      report(createFindingFromEntry(ADVICE, entry, at, { subject: `${identity} ${wallet}`, what, labels: { wallet } }));
     },
-    ...known.memory,
+    ...storesByIdentity.memory,
   };
 }

@@ -50,9 +50,9 @@ export class OrphanTokenDetector {
 
 /** The log does not say what a policy grants, so every policy but `default` counts. */
 function describeIfLongLived(policies: readonly string[], ttl: unknown, isPeriodic: boolean): string | undefined {
-  const isEndless = isPeriodic || typeof ttl !== 'number';
-  if (policies.length === 0 || (!isEndless && ttl <= LONG_LIVED_SECONDS)) return undefined;
-  const lifetime = isEndless ? 'without an end' : `for ${formatDuration(ttl)}`;
+  const neverExpires = isPeriodic || typeof ttl !== 'number';
+  if (policies.length === 0 || (!neverExpires && ttl <= LONG_LIVED_SECONDS)) return undefined;
+  const lifetime = neverExpires ? 'without an end' : `for ${formatDuration(ttl)}`;
   return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
 }
 

@@ -7,7 +7,7 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { PrivilegedRequestCategory } from './vault-path-categories.ts';
-import { createChangeKeyBuilder } from './deduplicate-config-change-alerts.ts';
+import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
@@ -32,7 +32,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports requests that bypass policies, and refused attempts. */
 export function createPrivilegedPathRule(): WatchRule {
-  const subjectFor = createChangeKeyBuilder();
+  const buildSubject = createChangeSubjectBuilder();
   const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,
@@ -40,7 +40,7 @@ export function createPrivilegedPathRule(): WatchRule {
       const description = DESCRIPTIONS[classifyRequest(entry)] ?? orphans.describe(entry);
       if (description === undefined) return;
       // A dump of the raw storage is thousands of reads, and one alert.
-      const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, description);
+      const subject = isWriteRequest(entry) ? buildSubject(entry) : buildAlertDeduplicationKey(entry, description);
       report(
         createFindingFromEntry(ADVICE, entry, at, {
           subject,

@@ -29,25 +29,25 @@ const MAX_TRACKED_OPERATIONS = 100;
 /** Detects key operations and seals, with one alert per operation that takes shares. */
 export function createUnrecordedKeyOperationRule(): WatchRule {
   /** The start time of the last operation of each kind. */
-  const begun = new LruMap(MAX_TRACKED_OPERATIONS, v.string());
+  const startTimes = new LruMap(MAX_TRACKED_OPERATIONS, v.string());
   return {
     see(entry, at, report) {
-      const { path, namespace, operation: call } = entry.request;
+      const { path, namespace, operation: requestOperation } = entry.request;
       if (!isWriteRequest(entry)) return;
       const operation = classifyKeyOperationPath(path) ?? (KEYRING.test(path) ? 'rotation of the keyring' : undefined);
       if (operation === undefined) return;
       const refused = parseAuditedRequest(entry)?.refused ?? false;
       const kind = `${namespace?.path ?? ''} ${operation}`.trim();
       const step = STEP.exec(path);
-      if (step?.[1] !== undefined && call !== 'delete' && !refused) begun.set(kind, entry.time);
+      if (step?.[1] !== undefined && requestOperation !== 'delete' && !refused) startTimes.set(kind, entry.time);
       // Group by operation, not by client: each custodian, and the operator who cancels, has a different identity.
       const subject =
         step === null || refused
           ? buildAlertDeduplicationKey(entry, kind)
-          : `${kind} ${begun.get(kind, () => '')}`.trim();
-      const what = `${operation}: ${call} ${path}${refused ? ', which was refused' : ''}`;
+          : `${kind} ${startTimes.get(kind, () => '')}`.trim();
+      const what = `${operation}: ${requestOperation} ${path}${refused ? ', which was refused' : ''}`;
       report(createFindingFromEntry(ADVICE, entry, at, { subject, what, labels: { operation } }));
     },
-    ...begun.memory,
+    ...startTimes.memory,
   };
 }

@@ -8,7 +8,7 @@ import { QuorateError } from '../../../src/core/errors.ts';
 import { toFileError, isFileSystemError } from '../../../src/core/files/file-errors.ts';
 import {
   writeNewFileWithCallback,
-  readSecretDescriptor,
+  readSecretFromFd,
   readSecretFile,
   readTextFile,
 } from '../../../src/core/files/files.ts';
@@ -90,7 +90,7 @@ describe('a secret', () => {
     'a descriptor': async (path: string, form?: 'text' | 'bytes') => {
       const descriptor = openSync(path, 'r');
       try {
-        return await readSecretDescriptor(descriptor, omitUndefined({ form }));
+        return await readSecretFromFd(descriptor, omitUndefined({ form }));
       } finally {
         closeSync(descriptor);
       }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import {
-  ProcessTitleHealth,
+  SealHealthAggregator,
   parseProcessTitle,
   formatProcessTitle,
   type SealHealth,
@@ -31,7 +31,7 @@ it('is not read from another program, nor steers a terminal', () => {
 
 it('holds what all seals of a process say, until they are removed', () => {
   const told: SealHealth[] = [];
-  const states = new ProcessTitleHealth((state) => told.push(state));
+  const states = new SealHealthAggregator((state) => told.push(state));
   const [first, second] = [states.add('first'), states.add('second')];
   first({ missing: ['hsm-c/seal'], away: [] });
   second({ missing: ['hsm-c/seal', 'hsm-d/seal'], away: ['hsm-d/seal'] });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import {
   getVaultEnvVariableName,
-  setProductForHints,
+  rememberServerProduct,
   detectProductFromToken,
   resetVaultOrBaoDetection,
   getVaultCliName,
@@ -28,7 +28,7 @@ it('prefers the server that answered, then the token, then the installed client,
   expect(getVaultCliName()).toBe('bao');
   detectProductFromToken('hvs.token');
   expect(getVaultCliName()).toBe('vault');
-  setProductForHints('openbao');
+  rememberServerProduct('openbao');
   expect(getVaultCliName()).toBe('bao');
 });
 

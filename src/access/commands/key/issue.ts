@@ -14,7 +14,7 @@ import {
   resolveApiKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportIdempotentApiKeyResult,
+  reportApiKeyReuse,
   awaitApiKeyReplication,
   warnIfTtlCapped,
 } from './options.ts';
@@ -58,22 +58,22 @@ export const command = defineCommand({
         hint: 'With --idempotency-key, a repeated command returns the same API key, but a wrapped key can be unwrapped only once.',
       });
     }
-    const output = resolveApiKeyOutputFile(context, values.output);
+    const outputFile = resolveApiKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await openApiKeyClientForRole(session, role, values.mount);
-    const { at } = keys;
-    const { roleId = null, keyTtl } = keys.role;
+    const client = await openApiKeyClientForRole(session, role, values.mount);
+    const { at } = client;
+    const { roleId = null, keyTtl } = client.role;
     const key = await issueApiKeyToFile(
-      output,
-      () => keys.issue(() => Promise.resolve(request), { wrap, once }),
-      async ({ accessor }) => once === undefined && (await keys.end(accessor)),
+      outputFile,
+      () => client.issue(() => Promise.resolve(request), { wrap, once }),
+      async ({ accessor }) => once === undefined && (await client.end(accessor)),
     );
-    reportIdempotentApiKeyResult(context, key);
-    if (!key.again) warnIfTtlCapped(context, keys, key, request.ttl ?? keyTtl);
-    await awaitApiKeyReplication(context, keys, key);
+    reportApiKeyReuse(context, key);
+    if (!key.again) warnIfTtlCapped(context, client, key, request.ttl ?? keyTtl);
+    await awaitApiKeyReplication(context, client, key);
     const file = values.output ?? '';
     context.output.result({ ...apiKeyToJson(at, key), roleId, file, again: key.again }, () =>
-      formatIssuedApiKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+      formatIssuedApiKey(context, key, { file, login: client.login(file, wrap !== undefined) }),
     );
     return undefined;
   },

@@ -54,7 +54,7 @@ export const command = defineCommand({
     if (!/^[0-9]{1,4}$/.test(values.days ?? '0')) throw new QuorateError('usage', '--days takes a number of days');
     for (const name of names) parseAuthRole(name, values.mount);
     const files = openAuditLogsFromArguments(values['audit-log'] ?? [], context);
-    const logins = await context.output.progress(
+    const usage = await context.output.progress(
       'reading the audit logs',
       () => readApiKeyUsage(files, context.signal),
       {
@@ -62,11 +62,11 @@ export const command = defineCommand({
       },
     );
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const roles: RoleApiKeyClient[] = [];
-    for (const name of names) roles.push(await openApiKeyClientForRole(session, name, values.mount));
+    const clients: RoleApiKeyClient[] = [];
+    for (const name of names) clients.push(await openApiKeyClientForRole(session, name, values.mount));
     if (names.length === 0) {
       const { warn } = context.output;
-      roles.push(...(await openApiKeyClientsForAllRoles(session, values.mount, warn)));
+      clients.push(...(await openApiKeyClientsForAllRoles(session, values.mount, warn)));
     }
     const rows: {
       readonly at: AuthRoleRef;
@@ -74,52 +74,52 @@ export const command = defineCommand({
       readonly state: State;
       readonly use: ApiKeyLastUse | null;
     }[] = [];
-    for (const one of roles) {
+    for (const one of clients) {
       const { at } = one;
       const { networks } = one.role;
       const keys = (await one.list()).map((key) => (key.networks.length > 0 ? key : { ...key, networks }));
-      const [expiring, over] = [filterExpiringApiKeys(keys, days), listReplacedApiKeysToRevoke(keys)];
-      const successors = new Set(keys.map(({ replaces }) => replaces));
+      const [expiring, keysToRevoke] = [filterExpiringApiKeys(keys, days), listReplacedApiKeysToRevoke(keys)];
+      const replacedAccessors = new Set(keys.map(({ replaces }) => replaces));
       for (const key of keys) {
-        const isReplaced = successors.has(key.accessor);
-        const state = over.includes(key)
+        const isReplaced = replacedAccessors.has(key.accessor);
+        const state = keysToRevoke.includes(key)
           ? 'to revoke'
           : isReplaced
             ? 'replaced'
             : expiring.includes(key)
               ? 'expires'
               : 'good';
-        const byServer = key.used === undefined ? null : { at: key.used, from: undefined };
-        rows.push({ at, key, state, use: logins.lastUses.get(key.id ?? '') ?? byServer });
+        const serverLastUse = key.used === undefined ? null : { at: key.used, from: undefined };
+        rows.push({ at, key, state, use: usage.lastUses.get(key.id ?? '') ?? serverLastUse });
       }
     }
     const { paint } = context.output;
     const now = Date.now();
-    const since = (time: number): string => `${formatDuration((now - time) / 1000)} ago`;
+    const formatAge = (time: number): string => `${formatDuration((now - time) / 1000)} ago`;
     const describeUnused = (key: ApiKey): string =>
-      isApiKeyUnusedInAuditLogs(key, logins) ? 'not in the log' : 'unknown';
-    const shown = rows.map(({ at, key, state, use }) => ({
+      isApiKeyUnusedInAuditLogs(key, usage) ? 'not in the log' : 'unknown';
+    const keysJson = rows.map(({ at, key, state, use }) => ({
       ...apiKeyToJson(at, key),
       state,
       lastUse: use === null ? null : { at: new Date(use.at).toISOString(), from: use.from ?? null },
-      absentFromLogs: use === null && isApiKeyUnusedInAuditLogs(key, logins),
+      absentFromLogs: use === null && isApiKeyUnusedInAuditLogs(key, usage),
     }));
-    context.output.result({ keys: shown, days, logs: logins.logs }, (width) => {
+    context.output.result({ keys: keysJson, days, logs: usage.logs }, (width) => {
       if (rows.length === 0) return ['There are no keys.'];
       const lines = rows.map(({ at, key, state, use }) => [
         at.role,
         key.holder ?? 'unknown',
         state === 'good' ? paint.good(state) : paint.bad(state),
-        since(key.created),
+        formatAge(key.created),
         key.expires === undefined ? 'never' : `in ${formatDuration((key.expires - now) / 1000)}`,
         key.networks.length === 0 ? paint.bad('any') : key.networks.join(' '),
-        use === null ? describeUnused(key) : `${since(use.at)}${use.from === undefined ? '' : `, ${use.from}`}`,
+        use === null ? describeUnused(key) : `${formatAge(use.at)}${use.from === undefined ? '' : `, ${use.from}`}`,
         key.accessor,
       ]);
       const header = ['role', 'holder', 'state', 'issued', 'expires', 'networks', 'last use', 'key'];
       return formatTableToWidth(lines, header, width);
     });
-    const { gaps, logs } = logins;
+    const { gaps, logs } = usage;
     if (logs.length > 0) context.output.say(describeSpan(logs));
     for (const line of describeLogsWithoutAuditEntries(logs)) context.output.say(line);
     if (gaps.length > 0)

@@ -53,9 +53,9 @@ export function parseApiKeyOwner(holder: string | undefined): string {
 
 /** @throws QuorateError `usage`. */
 export function parseNetworkOptions(networks: readonly string[] = []): readonly string[] {
-  const read = v.safeParse(v.array(cidrSchema), networks);
-  if (read.success) return read.output;
-  throw new QuorateError('usage', `--network: ${read.issues[0].message}`);
+  const parsed = v.safeParse(v.array(cidrSchema), networks);
+  if (parsed.success) return parsed.output;
+  throw new QuorateError('usage', `--network: ${parsed.issues[0].message}`);
 }
 
 /** @throws QuorateError `usage`. */
@@ -74,23 +74,23 @@ export function resolveApiKeyOutputFile({ cwd }: CommandContext, output: string 
 
 /**
  * Creates the output file, then issues a key and writes it there.
- * @param takeBack called with a key that could not be written; revokes it unless a retry would return the same key.
- * @throws QuorateError `file-exists`, `file-invalid`; as `make` does.
+ * @param revokeKey called with a key that could not be written; revokes it unless a retry would return the same key.
+ * @throws QuorateError `file-exists`, `file-invalid`; as `issueKey` does.
  */
 export async function issueApiKeyToFile<K extends IssuedApiKey>(
   file: string,
-  make: () => Promise<K>,
-  takeBack: (key: K) => Promise<unknown>,
+  issueKey: () => Promise<K>,
+  revokeKey: (key: K) => Promise<unknown>,
 ): Promise<K> {
   const sink = await createFileSink(file);
   let failed = true;
   try {
-    const key = await make();
+    const key = await issueKey();
     try {
       await sink.write(key.secret);
       failed = false;
     } catch (error) {
-      await takeBack(key);
+      await revokeKey(key);
       throw error;
     } finally {
       key.secret.wipe();
@@ -118,27 +118,34 @@ export const apiKeyToJson = (at: AuthRoleRef, key: ApiKey): Readonly<Record<stri
 });
 
 /** Warns if the server gave a key a shorter TTL than requested. */
-export function warnIfTtlCapped({ output }: CommandContext, keys: RoleApiKeyClient, key: ApiKey, wanted: number): void {
-  const seconds = getCappedTtlSeconds(key, wanted);
+export function warnIfTtlCapped(
+  { output }: CommandContext,
+  client: RoleApiKeyClient,
+  key: ApiKey,
+  requestedTtl: number,
+): void {
+  const seconds = getCappedTtlSeconds(key, requestedTtl);
   if (seconds === undefined) return;
   output.warn(
-    `this key expires after ${formatDuration(seconds)} instead of ${formatDuration(wanted)}: ${keys.limit(wanted)}`,
+    `this key expires after ${formatDuration(seconds)} instead of ${formatDuration(requestedTtl)}: ${client.limit(requestedTtl)}`,
   );
 }
 
 /** Waits until a new key works on every known peer, and warns about peers on which it does not. */
 export async function awaitApiKeyReplication(
   { output, signal }: CommandContext,
-  keys: RoleApiKeyClient,
+  client: RoleApiKeyClient,
   key: ApiKey,
 ): Promise<void> {
-  const late = await keys.waitForPeers(key, signal);
-  if (late.length === 0) return;
-  output.warn(`the key has not been replicated to ${late.join(' and ')} yet, and will be rejected there until it is`);
+  const latePeers = await client.waitForPeers(key, signal);
+  if (latePeers.length === 0) return;
+  output.warn(
+    `the key has not been replicated to ${latePeers.join(' and ')} yet, and will be rejected there until it is`,
+  );
 }
 
 /** Tells a retrying caller whether the returned key is reused, already rotated or newly issued. */
-export function reportIdempotentApiKeyResult(
+export function reportApiKeyReuse(
   { output }: CommandContext,
   { again, afterEnded, replaced }: ApiKeyIssueResult,
 ): void {
@@ -156,7 +163,7 @@ export function formatIssuedApiKey(
   key: ApiKey,
   { file, login }: Readonly<Record<'file' | 'login', string>>,
 ): string[] {
-  const until =
+  const validity =
     key.expires === undefined ? 'no expiry' : `valid for ${formatDuration((key.expires - Date.now()) / 1000)}`;
-  return [`${output.paint.good('ok')}    ${file}: ${key.accessor}, ${until}`, `      --login ${login}`];
+  return [`${output.paint.good('ok')}    ${file}: ${key.accessor}, ${validity}`, `      --login ${login}`];
 }

@@ -45,18 +45,18 @@ export const command = defineCommand({
       });
     }
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await openApiKeyClientForRole(session, role, values.mount);
-    const { loginTtl } = keys.role;
-    const all =
+    const client = await openApiKeyClientForRole(session, role, values.mount);
+    const { loginTtl } = client.role;
+    const targets =
       values.replaced === true
-        ? listReplacedApiKeysToRevoke(await keys.list()).map(({ accessor }) => accessor)
+        ? listReplacedApiKeysToRevoke(await client.list()).map(({ accessor }) => accessor)
         : accessors;
     const revoked: string[] = [];
     // Try every key even if one fails, and report the first failure at the end.
     const failures: unknown[] = [];
-    for (const accessor of all) {
+    for (const accessor of targets) {
       try {
-        if (await keys.end(accessor)) revoked.push(accessor);
+        if (await client.end(accessor)) revoked.push(accessor);
       } catch (error) {
         failures.push(error);
       }

@@ -17,7 +17,7 @@ import {
   resolveApiKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportIdempotentApiKeyResult,
+  reportApiKeyReuse,
   awaitApiKeyReplication,
 } from './options.ts';
 
@@ -55,27 +55,27 @@ export const command = defineCommand({
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined');
     }
-    const output = resolveApiKeyOutputFile(context, values.output);
+    const outputFile = resolveApiKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const keys = await openApiKeyClientForRole(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
-    const ask = async (): Promise<ApiKeyRequest> => {
-      const old = findCurrentKey(await keys.list(), holder, role);
+    const buildRequest = async (): Promise<ApiKeyRequest> => {
+      const oldKey = findCurrentKey(await keys.list(), holder, role);
       return {
         holder,
-        networks: old.networks,
+        networks: oldKey.networks,
         // The role's TTL may have been lowered since the old key was issued.
-        ttl: ttl ?? (old.ttl > 0 && (keyTtl === 0 || old.ttl < keyTtl) ? old.ttl : undefined),
-        replaces: { accessor: old.accessor, until: Date.now() + overlap * 1000 },
+        ttl: ttl ?? (oldKey.ttl > 0 && (keyTtl === 0 || oldKey.ttl < keyTtl) ? oldKey.ttl : undefined),
+        replaces: { accessor: oldKey.accessor, until: Date.now() + overlap * 1000 },
       };
     };
     const key = await issueApiKeyToFile(
-      output,
-      async () => requireRotatedKey(await keys.issue(ask, { wrap, once })),
+      outputFile,
+      async () => requireRotatedKey(await keys.issue(buildRequest, { wrap, once })),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    reportIdempotentApiKeyResult(context, key);
+    reportApiKeyReuse(context, key);
     await awaitApiKeyReplication(context, keys, key);
     const file = values.output ?? '';
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];

@@ -56,12 +56,12 @@ export async function assertTokenCanSetUpCluster(
   { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
 ): Promise<void> {
   const device = seal.flavour === 'vault' && auditFile !== undefined ? [buildFileAuditDevice(auditFile)] : [];
-  const wanted = [...listRequiredResources(needs, makesLogin, limited), ...device];
-  const rules = buildAdoptPolicyRules(wanted, makesLogin ? needs.role : undefined);
+  const resources = [...listRequiredResources(needs, makesLogin, limited), ...device];
+  const rules = buildAdoptPolicyRules(resources, makesLogin ? needs.role : undefined);
   const missing = await fetchMissingCapabilities(session.inNamespace(''), rules, { reading: check || limited, signal });
   if (missing.length === 0) return;
   output.say('Your token lacks these capabilities:');
-  for (const [path, ...lacks] of missing) output.say(`  ${lacks.join(', ')} on ${path}`);
+  for (const [path, ...capabilities] of missing) output.say(`  ${capabilities.join(', ')} on ${path}`);
   output.say();
   output.say('Ask an administrator to run this command, or to grant you this policy:');
   output.say();
@@ -87,29 +87,30 @@ export async function assertTokenCanSetUpCluster(
 export async function planClusterSetup(
   context: CommandContext,
   cluster: ConnectedCluster,
-  { session: found, seal, limited }: AdministratorSession,
+  { session: adminSession, seal, limited }: AdministratorSession,
   { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
 ): Promise<ClusterSetupPlan> {
   const { signal } = context;
-  const session = found.at(await findSingleActivePeer(cluster, signal)).inNamespace('');
-  const wanted = listRequiredResources(needs, makesLogin, limited);
+  const session = adminSession.at(await findSingleActivePeer(cluster, signal)).inNamespace('');
+  const resources = listRequiredResources(needs, makesLogin, limited);
   const devices = await session.read(readPath('audits'), { signal });
-  const audited = typeof devices === 'object' && devices !== null && Object.keys(devices).length > 0;
-  const file = audited ? undefined : (auditFile ?? (await askAuditFile(context, seal.flavour, check)));
+  const hasAuditDevice = typeof devices === 'object' && devices !== null && Object.keys(devices).length > 0;
+  const file = hasAuditDevice ? undefined : (auditFile ?? (await askAuditFile(context, seal.flavour, check)));
   const device = seal.flavour === 'vault' && file !== undefined ? [buildFileAuditDevice(file)] : [];
   return {
     session,
     needs,
-    changes: await findSetupChanges(session, [...wanted, ...device], signal),
-    stanza: audited || seal.flavour === 'vault' ? [] : renderAuditStanza(file ?? DEFAULT_AUDIT_LOG_PATHS.openbao),
+    changes: await findSetupChanges(session, [...resources, ...device], signal),
+    stanza:
+      hasAuditDevice || seal.flavour === 'vault' ? [] : renderAuditStanza(file ?? DEFAULT_AUDIT_LOG_PATHS.openbao),
   };
 }
 
 async function findSingleActivePeer({ peers }: ConnectedCluster, signal: AbortSignal): Promise<PeerSession['peer']> {
-  const surveys = await fetchPeerStatuses(peers, { signal });
-  const active = surveys.filter(({ state }) => state === 'active');
-  const [only] = active;
-  if (only !== undefined && active.length === 1) return only.peer;
+  const statuses = await fetchPeerStatuses(peers, { signal });
+  const active = statuses.filter(({ state }) => state === 'active');
+  const [activeStatus] = active;
+  if (activeStatus !== undefined && active.length === 1) return activeStatus.peer;
   throw new QuorateError(
     'not-ready',
     active.length === 0 ? 'the cluster has no active node' : 'several peers report that they are the active node',
@@ -166,14 +167,14 @@ export async function applyClusterSetup(
   { output, signal }: CommandContext,
   { session, changes, needs }: ClusterSetupPlan,
   secretIdFile: string | undefined,
-  refused: AppRoleWithRejectedCredentials | undefined,
+  rejectedAppRole: AppRoleWithRejectedCredentials | undefined,
 ): Promise<string | undefined> {
-  const remade = changes.find(({ resource, state }) => resource.path === needs.role.path && state === 'new');
+  const recreatedRole = changes.find(({ resource, state }) => resource.path === needs.role.path && state === 'new');
   await applyResourceChanges(session, changes, {
     signal,
     also: (resource) =>
-      refused !== undefined && resource === remade?.resource
-        ? { data: { role_id: refused.roleId }, again: false }
+      rejectedAppRole !== undefined && resource === recreatedRole?.resource
+        ? { data: { role_id: rejectedAppRole.roleId }, again: false }
         : undefined,
     onDone: ({ resource }) => {
       output.say(`written  ${resource.path}`);
@@ -183,6 +184,6 @@ export async function applyClusterSetup(
   return ensureSecretIdFile(session, needs.role.path, secretIdFile, {
     signal,
     onlyOne: false,
-    renew: refused !== undefined,
+    renew: rejectedAppRole !== undefined,
   });
 }

@@ -34,16 +34,16 @@ export async function addCustodianTokenPrerequisites(
   if (answer !== 'yes' && !mayAsk && !makesLogin) return { needs, advice: [] };
   // A denied read is reported later, with all capabilities that the administrator lacks.
   const read = async (path: string): Promise<Readonly<Record<string, unknown>>> => {
-    const reply = await session.inNamespace('').request('GET', path, undefined, { signal: context.signal });
-    return reply.status === 200 ? getResponseData(reply) : {};
+    const response = await session.inNamespace('').request('GET', path, undefined, { signal: context.signal });
+    return response.status === 200 ? getResponseData(response) : {};
   };
   const { path, mount } = needs.role;
-  const current = listPolicies(await read(path));
-  const hasPolicy = current.includes(REMOTE_CEREMONY_POLICY);
-  const isWanted = (await askWhetherCustodiansAreRemote(context, answer, mayAsk && !hasPolicy)) === true;
-  if (!isWanted && !hasPolicy) return { needs, advice: [] };
+  const currentPolicies = listPolicies(await read(path));
+  const hasPolicy = currentPolicies.includes(REMOTE_CEREMONY_POLICY);
+  const isRequested = (await askWhetherCustodiansAreRemote(context, answer, mayAsk && !hasPolicy)) === true;
+  if (!isRequested && !hasPolicy) return { needs, advice: [] };
   const login = needs.login.map((one) => (one.path === path ? withRemotePolicy(one) : one));
-  if (!isWanted) return { needs: { ...needs, login }, advice: [] };
+  if (!isRequested) return { needs: { ...needs, login }, advice: [] };
 
   const isCeremonyRole =
     !makesLogin &&
@@ -56,11 +56,11 @@ export async function addCustodianTokenPrerequisites(
       kind: 'plain',
       ...one,
     })),
-    ...(isCeremonyRole && current.length > 0
-      ? [withRemotePolicy({ kind: 'plain', path, data: { token_policies: current } })]
+    ...(isCeremonyRole && currentPolicies.length > 0
+      ? [withRemotePolicy({ kind: 'plain', path, data: { token_policies: currentPolicies } })]
       : []),
   ];
-  const isAttached = makesLogin || (isCeremonyRole && current.length > 0);
+  const isAttached = makesLogin || (isCeremonyRole && currentPolicies.length > 0);
   const advice = [
     ...(isAttached ? [] : [`Attach the policy ${REMOTE_CEREMONY_POLICY} to the role or user that runs ceremonies.`]),
     'Remote custodians enroll with --ssh-key and --pgp-key. Keep their OpenPGP public keys in keys/ beside quorate.yaml.',

@@ -34,11 +34,11 @@ export async function findAppRoleWithRejectedCredentials(
     if (!isQuorateError(error) || !['denied', 'file-missing'].includes(error.code)) throw error;
   }
   const { signal, output } = context;
-  const reply = await session.inNamespace('').request('GET', `${path}/role-id`, undefined, { signal });
-  const { role_id: there } = getResponseData(reply);
-  if (reply.status === 200 && there !== roleId) {
+  const response = await session.inNamespace('').request('GET', `${path}/role-id`, undefined, { signal });
+  const { role_id: actualRoleId } = getResponseData(response);
+  if (response.status === 200 && actualRoleId !== roleId) {
     output.warn('the cluster rejects the role-id in quorate.yaml. The ceremony role has this role ID:');
-    output.say(`  ${String(there)}`);
+    output.say(`  ${String(actualRoleId)}`);
     output.say('Put that role ID in quorate.yaml and run the command again, unless you use a custom role.');
     return undefined;
   }

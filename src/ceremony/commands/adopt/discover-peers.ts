@@ -48,21 +48,21 @@ export async function discoverPeers(
   }
   const { signal, output, prompts } = context;
   const { nodes, complete } = await fetchClusterMembers(session, signal);
-  const names = described.peers.map((peer) => peer['server-name'] ?? extractAddressHost(peer.address));
-  const secure = described.peers.every(({ address }) => !address.startsWith('http://'));
+  const serverNames = described.peers.map((peer) => peer['server-name'] ?? extractAddressHost(peer.address));
+  const requiresTls = described.peers.every(({ address }) => !address.startsWith('http://'));
 
-  const askAt = async (place: PeerEndpoint): Promise<PeerProbeResult> => {
-    const peer = { ...place, name: sanitiseConfigName(extractAddressHost(place.address)) || 'peer' };
+  const probeEndpoint = async (endpoint: PeerEndpoint): Promise<PeerProbeResult> => {
+    const peer = { ...endpoint, name: sanitiseConfigName(extractAddressHost(endpoint.address)) || 'peer' };
     const cluster = await unwritten.cluster('new', {
       ...described,
       peers: [peer],
     });
-    const [only] = cluster.peers;
-    if (only === undefined) throw new QuorateError('bug', 'the cluster has no peers');
-    return probePeerAddress(only, session, seal.clusterId, signal);
+    const [target] = cluster.peers;
+    if (target === undefined) throw new QuorateError('bug', 'the cluster has no peers');
+    return probePeerAddress(target, session, seal.clusterId, signal);
   };
-  const ask = async (place: PeerEndpoint): Promise<PeerProbeResult & { readonly place: PeerEndpoint }> => {
-    if (secure && place.address.startsWith('http://')) {
+  const probe = async (place: PeerEndpoint): Promise<PeerProbeResult & { readonly place: PeerEndpoint }> => {
+    if (requiresTls && place.address.startsWith('http://')) {
       return {
         usable: false,
         wrongName: false,
@@ -70,21 +70,21 @@ export async function discoverPeers(
         place,
       };
     }
-    const answer = await askAt(place);
-    if (answer.usable || !answer.wrongName) return { ...answer, place };
+    const result = await probeEndpoint(place);
+    if (result.usable || !result.wrongName) return { ...result, place };
     // Peers often share one certificate, issued for the name under which the cluster was found.
-    for (const name of new Set(names)) {
-      const named = { ...place, 'server-name': name };
-      const again = await askAt(named);
-      if (again.usable) return { ...again, place: named };
+    for (const name of new Set(serverNames)) {
+      const namedEndpoint = { ...place, 'server-name': name };
+      const retryResult = await probeEndpoint(namedEndpoint);
+      if (retryResult.usable) return { ...retryResult, place: namedEndpoint };
     }
-    return { ...answer, place };
+    return { ...result, place };
   };
 
-  const places = described.peers.map(({ name: _, ...place }): PeerEndpoint => place);
-  const sure = existing !== undefined || (explicit && places.length > 1);
+  const endpoints = described.peers.map(({ name: _, ...endpoint }): PeerEndpoint => endpoint);
+  const areExplicit = existing !== undefined || (explicit && endpoints.length > 1);
   const { found, lost, refused } = await output.progress('Contacting every peer', () =>
-    locatePeers(nodes, { given: sure ? places : [], seed: sure ? [] : places }, ask),
+    locatePeers(nodes, { given: areExplicit ? endpoints : [], seed: areExplicit ? [] : endpoints }, probe),
   );
   for (const { address, why } of refused) output.warn(`${address}: ${why}`);
   if (found.length === 0 && nodes.length === 0) {
@@ -92,16 +92,16 @@ export async function discoverPeers(
       hint: 'Give each peer’s own address (not a load balancer’s) with --address, or log in with a policy that can read sys/ha-status and sys/storage/raft/configuration.',
     });
   }
-  const listed = new Set(existing?.peers.map(({ address }) => address));
-  const added = found.filter(({ address }) => !listed.has(address));
+  const configuredAddresses = new Set(existing?.peers.map(({ address }) => address));
+  const added = found.filter(({ address }) => !configuredAddresses.has(address));
   // `lost` includes unresponsive peers that quorate.yaml already lists.
-  const silent = refused.filter(({ address }) => listed.has(address)).length;
-  if (lost.length > silent) {
+  const unresponsiveCount = refused.filter(({ address }) => configuredAddresses.has(address)).length;
+  if (lost.length > unresponsiveCount) {
     if (check) return { added, lost };
-    const more = await promptForUnreachablePeers(context, lost, createPeerAddressGuesser(nodes), ask);
+    const promptedPeers = await promptForUnreachablePeers(context, lost, createPeerAddressGuesser(nodes), probe);
     return {
-      added: [...added, ...more],
-      lost: lost.filter(({ node }) => !more.some(({ name }) => name === node.name)),
+      added: [...added, ...promptedPeers],
+      lost: lost.filter(({ node }) => !promptedPeers.some(({ name }) => name === node.name)),
     };
   }
   // Storage without HA serves a single server, which is then the whole cluster.
@@ -109,7 +109,7 @@ export async function discoverPeers(
     return { added, lost: [] };
   }
   if (seal.storageType !== 'raft' && prompts.interactive && !check) {
-    return { added: [...added, ...(await promptForMorePeers(context, added, ask))], lost: [] };
+    return { added: [...added, ...(await promptForMorePeers(context, added, probe))], lost: [] };
   }
   output.warn(
     nodes.length === 0
@@ -119,16 +119,18 @@ export async function discoverPeers(
   return { added, lost: [] };
 }
 
-type EndpointProbe = (place: PeerEndpoint) => Promise<PeerProbeResult & { readonly place: PeerEndpoint }>;
+type EndpointProbe = (endpoint: PeerEndpoint) => Promise<PeerProbeResult & { readonly place: PeerEndpoint }>;
 
 async function promptForUnreachablePeers(
   { prompts, output }: CommandContext,
   lost: readonly UnreachablePeer[],
-  likely: (one: UnreachablePeer['node']) => string | undefined,
-  ask: EndpointProbe,
+  guessAddress: (one: UnreachablePeer['node']) => string | undefined,
+  probe: EndpointProbe,
 ): Promise<LocatedPeer[]> {
   if (!prompts.interactive) {
-    const hints = lost.map(({ node }) => likely(node) ?? `https://${extractAddressHost(node.clusterAddress)}:8200`);
+    const hints = lost.map(
+      ({ node }) => guessAddress(node) ?? `https://${extractAddressHost(node.clusterAddress)}:8200`,
+    );
     throw new QuorateError(
       'server-unreachable',
       `peers unreachable from this machine: ${lost.map(({ node, why }) => `${node.name} (${why})`).join('; ')}`,
@@ -140,10 +142,10 @@ async function promptForUnreachablePeers(
     output.say(`${node.name} is unreachable: ${why}. Its cluster address is ${node.clusterAddress}.`);
     const address = await promptForUsableAddress(
       prompts,
-      ask,
+      probe,
       output,
       `Address of ${node.name} from this machine (- to leave it out)`,
-      likely(node),
+      guessAddress(node),
     );
     if (address !== undefined) found.push({ name: node.name, ...address });
   }
@@ -154,21 +156,27 @@ async function promptForUnreachablePeers(
 async function promptForMorePeers(
   { prompts, output }: CommandContext,
   known: readonly LocatedPeer[],
-  ask: EndpointProbe,
+  probe: EndpointProbe,
 ): Promise<LocatedPeer[]> {
   output.say(`Found: ${known.map(({ name }) => name).join(', ')}. This storage backend does not list sealed peers.`);
   const found: LocatedPeer[] = [];
   for (;;) {
-    const place = await promptForUsableAddress(prompts, ask, output, 'Address of another peer (- for no more)', '-');
-    if (place === undefined) return found;
-    const taken = new Set([...known, ...found].map(({ name }) => name));
-    found.push({ name: derivePeerName(place.address, taken), ...place });
+    const endpoint = await promptForUsableAddress(
+      prompts,
+      probe,
+      output,
+      'Address of another peer (- for no more)',
+      '-',
+    );
+    if (endpoint === undefined) return found;
+    const usedNames = new Set([...known, ...found].map(({ name }) => name));
+    found.push({ name: derivePeerName(endpoint.address, usedNames), ...endpoint });
   }
 }
 
 async function promptForUsableAddress(
   prompts: CommandContext['prompts'],
-  ask: EndpointProbe,
+  probe: EndpointProbe,
   output: CommandContext['output'],
   question: string,
   initial: string | undefined,
@@ -176,9 +184,9 @@ async function promptForUsableAddress(
   for (;;) {
     const text = await prompts.text(question, { ...omitUndefined({ initial }), check: checkAddressInput });
     if (text === '-') return undefined;
-    const answer = await ask({ address: text.replace(/\/+$/, '') });
-    if (answer.usable) return answer.place;
-    output.say(`Cannot use that address: ${answer.why}.`);
+    const result = await probe({ address: text.replace(/\/+$/, '') });
+    if (result.usable) return result.place;
+    output.say(`Cannot use that address: ${result.why}.`);
   }
 }
 

@@ -79,8 +79,8 @@ export async function checkPodsIncludeAllClusterMembers(
   clusterId: string,
 ): Promise<void> {
   for (const pod of pods) {
-    const answer = await probePeerAddress(pod, session, clusterId, signal);
-    if (!answer.usable) output.warn(prefixWithPeerName(pod.name, answer.why));
+    const result = await probePeerAddress(pod, session, clusterId, signal);
+    if (!result.usable) output.warn(prefixWithPeerName(pod.name, result.why));
   }
   const { nodes } = await fetchClusterMembers(session, signal);
   if (nodes.length === 0 && (await session.peer.leader({ signal })).haEnabled) {
@@ -88,8 +88,10 @@ export async function checkPodsIncludeAllClusterMembers(
   }
   if (nodes.length <= pods.length) return;
   const isPod = (host: string): boolean => pods.some(({ name }) => name === host.split('.')[0]);
-  const others = nodes.filter(({ name, clusterAddress }) => !isPod(name) && !isPod(extractAddressHost(clusterAddress)));
-  const names = others.map(({ name }) => name).join(', ');
+  const nonPodMembers = nodes.filter(
+    ({ name, clusterAddress }) => !isPod(name) && !isPod(extractAddressHost(clusterAddress)),
+  );
+  const names = nonPodMembers.map(({ name }) => name).join(', ');
   throw new QuorateError('cluster-mismatch', `the cluster has more members than the StatefulSet has pods: ${names}`, {
     hint: `Scale the StatefulSet up, or remove stale members with ${getVaultCliName()} operator raft remove-peer. If members run elsewhere, give the address of every peer with --address.`,
   });

@@ -47,28 +47,36 @@ export async function resolveClusterToAdopt(
   if (config === undefined) warnAboutMisnamedConfig(dirname(unwritten.file), context.output);
   const kubernetes = await readKubernetesOptions(context, values);
   if (config !== undefined && (address ?? kubernetes) !== undefined && name === undefined) {
-    const where = kubernetes === undefined ? 'at --address' : 'in these pods';
-    throw new QuorateError('usage', `quorate.yaml already exists, so the cluster ${where} must be named`, {
+    const location = kubernetes === undefined ? 'at --address' : 'in these pods';
+    throw new QuorateError('usage', `quorate.yaml already exists, so the cluster ${location} must be named`, {
       hint: `Name it with --cluster: ${Object.keys(config.clusters).join(', ')}, or a new name to add another one.`,
     });
   }
-  const listed = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
-  const existing = listed ? chooseCluster(config, name) : undefined;
+  const isConfigured = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
+  const existing = isConfigured ? chooseCluster(config, name) : undefined;
   const pods = kubernetes ?? existing?.cluster.kubernetes;
   if (pods !== undefined) {
     assertOptionsMatchPods(values, pods, existing);
     const described = existing?.cluster ?? unwritten.pods(pods, values.ca);
     return { config, name: existing?.name ?? name, existing: existing?.cluster, described, unwritten };
   }
-  const given = omitUndefined({ ca: values.ca, pin: values.pin, address });
-  const more = existing === undefined || address !== undefined ? unwritten.servers(given) : undefined;
+  const selection = omitUndefined({ ca: values.ca, pin: values.pin, address });
+  const selectedServers = existing === undefined || address !== undefined ? unwritten.servers(selection) : undefined;
   if (existing !== undefined) {
     const { cluster } = existing;
-    const fresh = (more?.peers ?? []).filter((one) => !cluster.peers.some((peer) => peer.address === one.address));
-    const described = { ...cluster, peers: [...cluster.peers, ...fresh] };
+    const newPeers = (selectedServers?.peers ?? []).filter(
+      (one) => !cluster.peers.some((peer) => peer.address === one.address),
+    );
+    const described = { ...cluster, peers: [...cluster.peers, ...newPeers] };
     return { config, name: existing.name, existing: cluster, described, unwritten };
   }
-  return { config, name, existing: undefined, described: more ?? (await askAddress(context, given)), unwritten };
+  return {
+    config,
+    name,
+    existing: undefined,
+    described: selectedServers ?? (await askAddress(context, selection)),
+    unwritten,
+  };
 }
 
 /** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
@@ -88,19 +96,19 @@ function assertOptionsMatchPods(
     });
   }
   if (existing === undefined) return;
-  const locate = (one: KubernetesConfig | undefined): unknown[] => [
+  const getPodSettings = (one: KubernetesConfig | undefined): unknown[] => [
     one?.context,
     one?.namespace,
     one?.selector,
     one?.['accept-plaintext'] === true,
   ];
-  if (isDeepStrictEqual(locate(pods), locate(existing.cluster.kubernetes))) return;
+  if (isDeepStrictEqual(getPodSettings(pods), getPodSettings(existing.cluster.kubernetes))) return;
   throw new QuorateError('usage', `the Kubernetes options differ from the entry of ${existing.name} in quorate.yaml`, {
     hint: 'Remove the Kubernetes options, edit the cluster in quorate.yaml, or give --cluster with a new name.',
   });
 }
 
-async function askAddress(context: CommandContext, given: ClusterSelection): Promise<ClusterConfig> {
+async function askAddress(context: CommandContext, selection: ClusterSelection): Promise<ClusterConfig> {
   if (!context.prompts.interactive) {
     throw new QuorateError('cluster-unknown', 'no cluster is specified', {
       hint: 'Set VAULT_ADDR or BAO_ADDR, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
@@ -109,7 +117,7 @@ async function askAddress(context: CommandContext, given: ClusterSelection): Pro
   const address = await context.prompts.text(
     'Address of a server in the cluster, such as https://vault-1.example:8200',
   );
-  const described = address === '' ? undefined : (await context.unwritten()).servers({ ...given, address });
+  const described = address === '' ? undefined : (await context.unwritten()).servers({ ...selection, address });
   if (described === undefined) throw new QuorateError('cancelled', 'no address was given; nothing was changed');
   return described;
 }
@@ -136,19 +144,20 @@ export async function logInAsAdministrator(
   { login }: AdoptTargetOptions,
 ): Promise<AdministratorSession> {
   const cluster = await unwritten.cluster(name ?? 'new', described, login);
-  const surveys = await fetchPeerStatuses(cluster.peers, { signal: context.signal });
-  const open = surveys.find(({ state }) => state === 'active') ?? surveys.find(({ state }) => state === 'standby');
-  if (open?.seal?.clusterId === undefined) throw createNotUnsealedError(surveys);
-  const seal = { ...open.seal, clusterId: open.seal.clusterId };
-  const own = login === undefined ? ({ method: 'token' } as const) : cluster.auth;
-  const instead = existing?.auth.method === 'token' || login !== undefined ? undefined : existing?.auth;
+  const statuses = await fetchPeerStatuses(cluster.peers, { signal: context.signal });
+  const unsealed =
+    statuses.find(({ state }) => state === 'active') ?? statuses.find(({ state }) => state === 'standby');
+  if (unsealed?.seal?.clusterId === undefined) throw createNotUnsealedError(statuses);
+  const seal = { ...unsealed.seal, clusterId: unsealed.seal.clusterId };
+  const adminAuth = login === undefined ? ({ method: 'token' } as const) : cluster.auth;
+  const fallbackAuth = existing?.auth.method === 'token' || login !== undefined ? undefined : existing?.auth;
   try {
-    const { session } = await context.login(open.peer, own);
+    const { session } = await context.login(unsealed.peer, adminAuth);
     return { session, peers: cluster.peers, seal, limited: false };
   } catch (error) {
     if (!isQuorateError(error, 'token-missing')) throw error;
-    if (instead !== undefined) {
-      const { session } = await context.login(open.peer, instead).catch(rethrowWithAppRoleHint);
+    if (fallbackAuth !== undefined) {
+      const { session } = await context.login(unsealed.peer, fallbackAuth).catch(rethrowWithAppRoleHint);
       return { session, peers: cluster.peers, seal, limited: true };
     }
     throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
@@ -166,19 +175,19 @@ function rethrowWithAppRoleHint(error: unknown): never {
 
 type PeerStatuses = Awaited<ReturnType<typeof fetchPeerStatuses>>;
 
-function createNotUnsealedError(surveys: PeerStatuses): QuorateError {
-  if (surveys.some(({ state }) => state === 'sealed')) {
+function createNotUnsealedError(statuses: PeerStatuses): QuorateError {
+  if (statuses.some(({ state }) => state === 'sealed')) {
     return new QuorateError('sealed', 'the cluster is sealed', {
       hint: `Unseal it first, with ${getVaultCliName()} operator unseal or quorate unseal. Then run this again.`,
     });
   }
-  if (surveys.some(({ state }) => state === 'uninitialised')) {
+  if (statuses.some(({ state }) => state === 'uninitialised')) {
     return new QuorateError('not-initialised', 'the server is not initialised', {
       hint: 'Run `quorate ceremony new init` to create an init script, which also sets the cluster up for ceremonies.',
     });
   }
-  const fault = surveys.find((one) => one.fault !== undefined)?.fault;
-  const { code = 'server-unreachable', message = 'no server responds', hint } = fault ?? {};
+  const error = statuses.find((one) => one.fault !== undefined)?.fault;
+  const { code = 'server-unreachable', message = 'no server responds', hint } = error ?? {};
   return new QuorateError(code, message, omitUndefined({ hint }));
 }
 
@@ -188,12 +197,12 @@ export function suggestClusterName(
   { clusterName, flavour }: SealStatus,
 ): string {
   // Servers generate a name such as vault-cluster-1a2b3c4d if their configuration has no cluster_name.
-  const own =
+  const reportedName =
     clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : sanitiseConfigName(clusterName);
   const [peer] = described.peers;
-  const wanted = own === '' ? (flavour === 'openbao' ? 'openbao' : 'vault') : own;
-  const taken = Object.hasOwn(config?.clusters ?? {}, wanted);
-  return taken
-    ? sanitiseConfigName(`${wanted}-${described.kubernetes?.namespace ?? extractAddressHost(peer?.address ?? '')}`)
-    : wanted;
+  const baseName = reportedName === '' ? (flavour === 'openbao' ? 'openbao' : 'vault') : reportedName;
+  const isNameTaken = Object.hasOwn(config?.clusters ?? {}, baseName);
+  return isNameTaken
+    ? sanitiseConfigName(`${baseName}-${described.kubernetes?.namespace ?? extractAddressHost(peer?.address ?? '')}`)
+    : baseName;
 }

@@ -38,51 +38,53 @@ const ADOPT_COMMAND = 'quorate adopt';
 /** Formats the final summary: the cluster's state and the remaining manual steps. */
 export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealStatus, paint: TextColours): string[] {
   const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
-  const confirmed = changes.filter(({ state }) => state !== 'same').length;
-  const differing = confirmed + (file.state === 'same' ? 0 : 1);
+  const clusterChangeCount = changes.filter(({ state }) => state !== 'same').length;
+  const changeCount = clusterChangeCount + (file.state === 'same' ? 0 : 1);
   // quorate.yaml is confirmed separately, so the count matches the number that the administrator confirmed.
-  const done = [
+  const doneMessages = [
     ...(file.state === 'same' ? [] : [`Wrote ${file.path}.`]),
-    ...(confirmed === 0 ? [] : [`Applied and verified ${formatCount(confirmed, 'change', 'changes')}.`]),
+    ...(clusterChangeCount === 0
+      ? []
+      : [`Applied and verified ${formatCount(clusterChangeCount, 'change', 'changes')}.`]),
   ];
   const summary =
-    differing === 0
+    changeCount === 0
       ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
       : applied
-        ? paint.good(done.join(' '))
-        : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
-  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares are required' : 'recovery key shares are required'}`;
-  const drill = next.at(-1) ?? DRILL_COMMAND;
-  const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It checks the setup again and offers to run a drill, which tests the custodians' shares.`;
+        ? paint.good(doneMessages.join(' '))
+        : paint.bad(`${formatCount(changeCount, 'item is', 'items are')} missing or different. Nothing was changed.`);
+  const thresholdText = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares are required' : 'recovery key shares are required'}`;
+  const drillCommand = next.at(-1) ?? DRILL_COMMAND;
+  const rerunAdvice = `Then run ${drillCommand.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It checks the setup again and offers to run a drill, which tests the custodians' shares.`;
   return [
     '',
-    `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${holders}.`,
+    `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${thresholdText}.`,
     summary,
     ...(left.length === 0 ? [] : ['', 'Before the first drill']),
     ...left.flatMap((one) => formatRemainingProblem(one, { stanza, next }, seal)),
-    ...(left.length > 0 && applied ? ['', ...wrapLines(again, 80, '')] : []),
-    ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drill}`] : []),
+    ...(left.length > 0 && applied ? ['', ...wrapLines(rerunAdvice, 80, '')] : []),
+    ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drillCommand}`] : []),
   ];
 }
 
 function formatRemainingProblem(
-  { code, message: finding, fix: mend, needsEnrollment }: PreflightFinding,
+  { code, message: finding, fix, needsEnrollment }: PreflightFinding,
   { stanza, next }: Pick<ClusterAdoptionOutcome, 'stanza' | 'next'>,
   seal: SealStatus,
 ): string[] {
-  const head = wrapWithHangingIndent(`  ${code.padEnd(10)}`, `${finding}.`);
+  const heading = wrapWithHangingIndent(`  ${code.padEnd(10)}`, `${finding}.`);
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
-    const how =
+    const instruction =
       'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed.';
-    return [...head, ...wrapLines(how, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
+    return [...heading, ...wrapLines(instruction, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
   }
   // More claims do not fix a roster that contradicts the servers.
   if (needsEnrollment === true && next.length > 1) {
     const [custodian = '', administrator = ''] = next;
     const share = seal.type === 'shamir' ? 'share' : 'recovery share';
     return [
-      ...head,
+      ...heading,
       ...wrapLines(
         `Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`,
         80,
@@ -93,7 +95,7 @@ function formatRemainingProblem(
       ...formatCopyableCommand(administrator, indent),
     ];
   }
-  return [...head, ...(mend === undefined ? [] : wrapLines(mend, 80, indent))];
+  return [...heading, ...(fix === undefined ? [] : wrapLines(fix, 80, indent))];
 }
 
 /** Formats a command for copying, with backslash continuations if it is long. */

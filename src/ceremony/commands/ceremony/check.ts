@@ -54,13 +54,13 @@ export const command = defineCommand({
       tools,
       policy['shortest-key-validity-days'],
     );
-    const all: PreflightFinding[] = [...findings];
+    const allFindings: PreflightFinding[] = [...findings];
     if (values.live === true) {
       const { runLivePreflight } = await import('./preflight.ts');
-      all.push(...(await runLivePreflight(context, loaded, dirname(path), keys, { isRemote })));
+      allFindings.push(...(await runLivePreflight(context, loaded, dirname(path), keys, { isRemote })));
     }
     const steps = kind.steps(script, keys);
-    const failed = all.filter(isErrorFinding).length;
+    const failureCount = allFindings.filter(isErrorFinding).length;
     const digest = sha256(loaded.text);
     const words = digestToPgpWords(digest).join(' ');
     context.output.result(
@@ -71,7 +71,7 @@ export const command = defineCommand({
         script: digest,
         words,
         live: values.live === true,
-        findings: all.map((finding) => ({
+        findings: allFindings.map((finding) => ({
           ...serialisePreflightFinding(finding),
           ...omitUndefined({ notice: finding.severity === 'note' || undefined, error: finding.error }),
         })),
@@ -81,15 +81,15 @@ export const command = defineCommand({
         `${script.title}   ${kind.name} on ${script.cluster}`,
         `script ${digest.replace(':', ' ')}`,
         ...wrapLines(words, 80, '  '),
-        ...formatPreflightFindings(all, context.output.paint),
+        ...formatPreflightFindings(allFindings, context.output.paint),
         '',
         'Steps',
         ...formatSteps(steps, script),
         '',
-        `${failed === 0 ? 'No problems' : formatCount(failed, 'problem', 'problems')}.${values.live === true ? '' : ' The cluster was not checked (use --live).'} Nothing was changed.`,
+        `${failureCount === 0 ? 'No problems' : formatCount(failureCount, 'problem', 'problems')}.${values.live === true ? '' : ' The cluster was not checked (use --live).'} Nothing was changed.`,
       ],
     );
-    return failed === 0 ? EXIT.done : EXIT.refused;
+    return failureCount === 0 ? EXIT.done : EXIT.refused;
   },
 });
 
@@ -112,14 +112,14 @@ const TITLE_COLUMN = 18;
 function formatSteps(steps: readonly CeremonyStep[], script: LoadedCeremonyScript['script']): string[] {
   // A step with several roles gets one line per role.
   const roles = steps.map(({ who }) => who.split(/(?<=,) /));
-  const widest = Math.max(0, ...roles.flat().map((role) => role.length));
-  const titleWidth = 80 - TITLE_COLUMN - widest - 3;
+  const roleWidth = Math.max(0, ...roles.flat().map((role) => role.length));
+  const titleWidth = 80 - TITLE_COLUMN - roleWidth - 3;
   return steps.flatMap(({ id, title }, index) => {
-    const lead = `  ${(index + 1).toString().padStart(2)}  ${id.padEnd(11)} `;
+    const prefix = `  ${(index + 1).toString().padStart(2)}  ${id.padEnd(11)} `;
     const titles = wrapLines(title, titleWidth);
-    const who = roles[index] ?? [];
-    const rows = Array.from({ length: Math.max(titles.length, who.length) }, (_, row) =>
-      `${(row === 0 ? lead : '').padEnd(TITLE_COLUMN)}${(titles[row] ?? '').padEnd(titleWidth)}   ${who[row] ?? ''}`.trimEnd(),
+    const stepRoles = roles[index] ?? [];
+    const rows = Array.from({ length: Math.max(titles.length, stepRoles.length) }, (_, row) =>
+      `${(row === 0 ? prefix : '').padEnd(TITLE_COLUMN)}${(titles[row] ?? '').padEnd(titleWidth)}   ${stepRoles[row] ?? ''}`.trimEnd(),
     );
     return [...formatManualSteps(script, id), ...rows];
   });

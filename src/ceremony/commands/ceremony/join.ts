@@ -61,10 +61,10 @@ export const command = defineCommand({
     await warnIfSwapEnabled(context);
     const { joinCeremony } = await import('./joining/join-ceremony.ts');
     const { parseShareSources } = await import('../../cli/share-sources.ts');
-    const list = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
+    const toList = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
     const [source] = parseShareSources({
-      'share-file': list(values['share-file']),
-      'share-fd': list(values['share-fd']),
+      'share-file': toList(values['share-file']),
+      'share-fd': toList(values['share-fd']),
     });
     const toPath = (name: string | undefined): string | undefined => name && resolve(context.cwd, name);
     const { words, receipt, keep } = values;

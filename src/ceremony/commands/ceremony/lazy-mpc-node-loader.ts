@@ -8,21 +8,21 @@ export function createLazyMpcNodeLoader(
   context: CommandContext,
   values: MpcNodeOptionValues,
 ): NonNullable<CeremonyContext['walletNode']> {
-  let opened: Promise<MpcWalletNode> | undefined;
+  let nodePromise: Promise<MpcWalletNode> | undefined;
   const open = async ({ wallet, node, home }: MpcWalletNodeSelector): Promise<MpcWalletNode> => {
     const [{ loadConfiguredWallet, getShareLocation }, { loadMpcNodeAndLogIn }] = await Promise.all([
       import('../../../wallet/cli/load-wallet.ts'),
       import('../../../wallet/cli/load-mpc-node-config-and-keys.ts'),
     ]);
     // Nodes that share a cluster, where one root token can read all their stores, do not prevent a restore.
-    const known = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });
-    const { cluster } = getShareLocation(known, node).choice;
+    const configuredWallet = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });
+    const { cluster } = getShareLocation(configuredWallet, node).choice;
     return {
-      wallet: known.wallet,
+      wallet: configuredWallet.wallet,
       cluster,
       openpgp: await context.openpgp(),
-      node: await loadMpcNodeAndLogIn(context, known, { ...values, node, ...omitUndefined({ home }) }),
+      node: await loadMpcNodeAndLogIn(context, configuredWallet, { ...values, node, ...omitUndefined({ home }) }),
     };
   };
-  return (choice) => (opened ??= open(choice));
+  return (selector) => (nodePromise ??= open(selector));
 }

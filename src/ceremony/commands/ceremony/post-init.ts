@@ -35,27 +35,30 @@ export async function runPostInitSetup(
   { folder, scriptFolder }: { readonly folder: string; readonly scriptFolder: string },
 ): Promise<PostInitResult> {
   if (kind.name !== 'init') return {};
-  const place = findConfiguredRosterFile(cluster, script.namespace);
-  const free = place !== undefined && !existsSync(place);
-  const made = join(folder, ROSTER_FILE);
-  if (free) await copyFile(made, place, constants.COPYFILE_EXCL);
-  else if (place !== undefined && !(await listsSameShares(place, made))) {
-    const [kept, fresh] = [formatRelativePath(context.cwd, place), formatRelativePath(context.cwd, made)];
+  const rosterPath = findConfiguredRosterFile(cluster, script.namespace);
+  const isPathFree = rosterPath !== undefined && !existsSync(rosterPath);
+  const newRosterPath = join(folder, ROSTER_FILE);
+  if (isPathFree) await copyFile(newRosterPath, rosterPath, constants.COPYFILE_EXCL);
+  else if (rosterPath !== undefined && !(await listsSameShares(rosterPath, newRosterPath))) {
+    const [existingName, newName] = [
+      formatRelativePath(context.cwd, rosterPath),
+      formatRelativePath(context.cwd, newRosterPath),
+    ];
     context.output.warn(
-      `${kept} was not replaced. That roster lists different shares and would reject the new ones: replace it with ${fresh}`,
+      `${existingName} was not replaced. That roster lists different shares and would reject the new ones: replace it with ${newName}`,
     );
   }
 
   const login = (script as InitScript)['ceremony-login'];
-  if (login === undefined) return free ? { roster: place } : {};
+  if (login === undefined) return isPathFree ? { roster: rosterPath } : {};
   const { buildCeremonyAuthSettings } = await import('../../kinds/init/auth-method-schema.ts');
   const config = await context.config();
-  const home = config?.folder ?? context.cwd;
+  const configFolder = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
-  const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
+  const auth = await buildCeremonyAuthSettings(login, folder, relative(configFolder, secretIdFile));
   const { buildAuthConfigSnippet, buildNewQuorateYamlSnippet } = await import('./auth-config-snippet.ts');
   // An existing quorate.yaml describes other clusters, and must not be overwritten.
-  const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
+  const newFile = config === undefined ? 'quorate.yaml' : `${join(configFolder, 'server.yaml')}, for --config`;
   const snippet =
     config?.clusters[cluster.name] === undefined
       ? buildNewQuorateYamlSnippet(
@@ -65,7 +68,7 @@ export async function runPostInitSetup(
           auth,
         )
       : buildAuthConfigSnippet(formatRelativePath(context.cwd, config.file), config.text, cluster.name, auth);
-  return { auth, snippet, ...(free ? { roster: place } : {}) };
+  return { auth, snippet, ...(isPathFree ? { roster: rosterPath } : {}) };
 }
 
 /** Reports whether the file `roster` contains all shares of `other`, in any generation. */

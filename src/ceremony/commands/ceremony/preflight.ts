@@ -16,18 +16,18 @@ export async function runLivePreflight(
   { isRemote = false } = {},
 ): Promise<readonly PreflightFinding[]> {
   const cluster = await context.cluster({ cluster: script.cluster });
-  const held = context.heldLogin(cluster);
+  const cachedLogin = context.heldLogin(cluster);
   const [{ revokeCeremonyToken }, { resolveCeremonyClusterOrNamespace }, policy, tools] = await Promise.all([
     import('./runner.ts'),
     import('./resolve-cluster-or-namespace.ts'),
     context.policy(),
     createCeremonyDependencies(context),
   ]);
-  const place = await resolveCeremonyClusterOrNamespace(context, cluster, script.namespace, held.login);
+  const target = await resolveCeremonyClusterOrNamespace(context, cluster, script.namespace, cachedLogin.login);
   try {
     const walletNode = createLazyMpcNodeLoader(context, {});
     const run: PreflightContext = {
-      ...place,
+      ...target,
       policy,
       tools,
       scriptFolder,
@@ -36,18 +36,18 @@ export async function runLivePreflight(
       signal: context.signal,
       ...(isRemote ? { remote: true } : {}),
     };
-    const known = addRosterSshKeys(script, place.roster);
-    const findings = await kind.preflight(known, run, keys);
+    const scriptWithKeys = addRosterSshKeys(script, target.roster);
+    const findings = await kind.preflight(scriptWithKeys, run, keys);
     if (!isRemote) return findings;
     const { checkRemoteCustodianPrerequisites, convertCustodianTokenFailuresToWarnings } =
       await import('../../remote/preflight.ts');
     return [
       ...findings,
       ...convertCustodianTokenFailuresToWarnings(
-        await checkRemoteCustodianPrerequisites(run, { kind, script: known, findings }),
+        await checkRemoteCustodianPrerequisites(run, { kind, script: scriptWithKeys, findings }),
       ),
     ];
   } finally {
-    await revokeCeremonyToken(context, held);
+    await revokeCeremonyToken(context, cachedLogin);
   }
 }

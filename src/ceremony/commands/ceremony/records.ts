@@ -25,17 +25,17 @@ export const command = defineCommand({
       import('./runner.ts'),
     ]);
     const folder = await resolveRecordsFolder(context, values.records);
-    const kept: (Omit<PastCeremony, 'state'> & { readonly state: string })[] = [];
-    let removed = 0;
+    const records: (Omit<PastCeremony, 'state'> & { readonly state: string })[] = [];
+    let removedCount = 0;
     const attempts = await listRecordedCeremonies(folder);
     for (const [index, attempt] of attempts.entries()) {
       const state = await classifyUnsealOutcome(attempt, attempts.slice(0, index));
-      if (values.prune === true && (await deleteRecordIfNothingHappened(attempt.folder))) removed += 1;
-      else if (values.unfinished !== true || state === 'unfinished') kept.push({ ...attempt, state });
+      if (values.prune === true && (await deleteRecordIfNothingHappened(attempt.folder))) removedCount += 1;
+      else if (values.unfinished !== true || state === 'unfinished') records.push({ ...attempt, state });
     }
-    if (values.prune === true) context.output.say(`${formatCount(removed, 'record', 'records')} removed.`);
-    const shown = kept.map(({ id, folder: place, state, opened }) => {
-      const record = formatRelativePath(context.cwd, place);
+    if (values.prune === true) context.output.say(`${formatCount(removedCount, 'record', 'records')} removed.`);
+    const rows = records.map(({ id, folder: recordFolder, state, opened }) => {
+      const record = formatRelativePath(context.cwd, recordFolder);
       return {
         id,
         state,
@@ -53,12 +53,12 @@ export const command = defineCommand({
         ...(state === 'unfinished' ? { next: `quorate ceremony resume ${record}` } : {}),
       };
     });
-    context.output.result(shown, () =>
-      shown.length === 0
+    context.output.result(rows, () =>
+      rows.length === 0
         ? [
             `No ${values.unfinished === true ? 'unfinished ceremony' : 'ceremony'} in ${formatRelativePath(context.cwd, folder)}.`,
           ]
-        : shown.flatMap(({ state, kind, cluster, namespace, opened, rehearsal, record, next }) => [
+        : rows.flatMap(({ state, kind, cluster, namespace, opened, rehearsal, record, next }) => [
             [
               opened === undefined ? '' : `${formatUtcMinute(opened)} UTC`,
               [kind, rehearsal === true ? '(rehearsal)' : ''].join(' ').trim(),

@@ -22,7 +22,7 @@ import {
 } from '../../remote/custodian-receipt.ts';
 import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
 import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/shared-message-folder.ts';
-import { isRequestToJoinShareQueue, TURN_REQUEST_SUFFIX } from '../../remote/share-submission-queue.ts';
+import { isRequestToJoinShareQueue, QUEUE_REQUEST_SUFFIX } from '../../remote/share-submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import {
@@ -46,7 +46,7 @@ interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'>
 export class RemoteCustodianExchange implements RemoteCustodians {
   readonly key = createCeremonySessionSigningKey();
   tickets: EncryptedCustodianTokens | undefined;
-  readonly #broadcast: CeremonyInvitationPublisher;
+  readonly #publisher: CeremonyInvitationPublisher;
   readonly #context: CommandContext;
   readonly #programs: ExternalPrograms;
   readonly #options: ExchangeOptions;
@@ -54,13 +54,13 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   readonly #readFiles = new Set<string>();
   /** The channel on which each receipt first arrived. An interactive `join` sends it on both. */
   readonly #firstChannel = new Map<string, 'folder' | 'mailbox'>();
-  #quietSince = Date.now();
+  #lastActivityAt = Date.now();
 
   private constructor(context: CommandContext, programs: ExternalPrograms, options: ExchangeOptions) {
     this.#context = context;
     this.#programs = programs;
     this.#options = options;
-    this.#broadcast = new CeremonyInvitationPublisher(this.key, options);
+    this.#publisher = new CeremonyInvitationPublisher(this.key, options);
   }
 
   static async open(
@@ -73,9 +73,9 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void> {
-    this.#quietSince = Date.now();
-    const isFirst = !this.#broadcast.hasInvited;
-    const file = await this.#broadcast.invite(invitation, progress);
+    this.#lastActivityAt = Date.now();
+    const isFirst = !this.#publisher.hasInvited;
+    const file = await this.#publisher.invite(invitation, progress);
     const { output, cwd } = this.#context;
     const row = (label: string, text: string, paint: (line: string) => string = String): void => {
       for (const [index, line] of wrapLines(text, 66).entries()) {
@@ -88,7 +88,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     if (isFirst) {
       row('', 'send the invitation to each custodian; on their machine they run:');
       row('', 'quorate ceremony join INVITATION');
-    } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches the invitation from Vault');
+    } else if (this.#publisher.isInMailbox) row('', 'each running "ceremony join" fetches the invitation from Vault');
     else row('', `send the invitation to each custodian who cannot read ${folder}`);
     row('words', deriveVerificationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
@@ -100,16 +100,16 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   report(progress: CeremonyInvitationProgress): Promise<void> {
-    return this.#broadcast.report(progress);
+    return this.#publisher.report(progress);
   }
 
-  async next(wait: number): Promise<string | undefined | null> {
+  async next(timeoutMs: number): Promise<string | undefined | null> {
     const { longestWaitMs } = this.#options;
-    const found = (await this.#nextFile()) ?? (await this.#nextInMailbox());
-    const line = found ?? (await this.#context.prompts.pasted(wait));
-    if (line !== undefined) this.#quietSince = Date.now();
-    if (found !== undefined) return found;
-    if (longestWaitMs > 0 && Date.now() - this.#quietSince > longestWaitMs) {
+    const received = (await this.#nextFile()) ?? (await this.#nextInMailbox());
+    const line = received ?? (await this.#context.prompts.pasted(timeoutMs));
+    if (line !== undefined) this.#lastActivityAt = Date.now();
+    if (received !== undefined) return received;
+    if (longestWaitMs > 0 && Date.now() - this.#lastActivityAt > longestWaitMs) {
       throw new QuorateError('deadline-passed', 'timed out waiting for a signed receipt from a remote custodian', {
         hint: 'Resume the ceremony when the custodians are available. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
       });
@@ -119,9 +119,9 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   async signer({ bytes, signature }: CustodianReceipt): Promise<string | undefined> {
-    const place = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
+    const tempFolder = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
     try {
-      const file = join(place, 'receipt.sig');
+      const file = join(tempFolder, 'receipt.sig');
       await writeFile(file, signature, { mode: 0o600 });
       const request = {
         namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
@@ -129,10 +129,10 @@ export class RemoteCustodianExchange implements RemoteCustodians {
         bytes,
         signal: this.#context.signal,
       };
-      const found = await this.#programs.sshKeygen.check(request);
-      return found.ok ? found.key : undefined;
+      const result = await this.#programs.sshKeygen.check(request);
+      return result.ok ? result.key : undefined;
     } finally {
-      await rm(place, { recursive: true, force: true });
+      await rm(tempFolder, { recursive: true, force: true });
     }
   }
 
@@ -144,7 +144,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     const { output, signal } = this.#context;
     const rosterFile = join(folder, ROSTER_FILE);
     const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
-    await this.#broadcast.close(state, roster);
+    await this.#publisher.close(state, roster);
     await revokeCustodianTokensSentInInvitations({ output }, this.#options, folder);
     // Manually issued tickets must stay valid until a stopped ceremony is resumed.
     if (state === 'complete')
@@ -155,7 +155,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
    * Returns the next message in the folder. Renames a receipt once read, so that no session or ceremony reads it again.
    */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listExchangeFolderFiles(this.#options.folder, '.receipt', TURN_REQUEST_SUFFIX)) {
+    for (const path of await listExchangeFolderFiles(this.#options.folder, '.receipt', QUEUE_REQUEST_SUFFIX)) {
       const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;
       await (isRequestToJoinShareQueue(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
@@ -168,7 +168,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
 
   async #nextInMailbox(): Promise<string | undefined> {
     for (;;) {
-      const line = await this.#broadcast.nextReceipt();
+      const line = await this.#publisher.nextReceipt();
       if (line === undefined || this.#isFirstChannel(line, 'mailbox')) return line;
     }
   }

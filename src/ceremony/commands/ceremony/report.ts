@@ -27,8 +27,8 @@ export const command = defineCommand({
       import('../../record/read.ts'),
       import('../../record/report.ts'),
     ]);
-    const place = await locateRecord(resolve(cwd, record));
-    const { head, lines } = await readValidRecord(place.record);
+    const location = await locateRecord(resolve(cwd, record));
+    const { head, lines } = await readValidRecord(location.record);
     const page = renderCeremonyReport(lines);
     if (values.output === undefined) {
       output.result({ head, report: page }, () => page.trimEnd().split('\n'));

@@ -18,20 +18,20 @@ export async function resolveCeremonyClusterOrNamespace(
   namespace: string | undefined,
   logIn: CeremonyAdminSession['login'],
 ): Promise<CeremonyClusterOrNamespace> {
-  const entered = await context.enter(cluster, logIn, namespace);
+  const namespaceClient = await context.enter(cluster, logIn, namespace);
   const name = formatClusterOrNamespaceName(cluster.name, namespace);
   const files = [(await context.config())?.file, findConfiguredRosterFile(cluster, namespace)];
   return {
     cluster: {
       name,
-      peers: entered.peers,
+      peers: namespaceClient.peers,
       ...omitUndefined({ namespace }),
       ...(cluster.config?.namespace === undefined ? {} : { home: cluster.config.namespace }),
       namespaces: (cluster.config?.namespaces ?? []).map(({ path }) => path),
       configFolders: files.flatMap((file) => (file === undefined ? [] : [resolve(context.cwd, dirname(file))])),
     },
-    login: (peer) => entered.login(peer),
-    enter: (inner) => resolveCeremonyClusterOrNamespace(context, cluster, inner, logIn),
+    login: (peer) => namespaceClient.login(peer),
+    enter: (innerNamespace) => resolveCeremonyClusterOrNamespace(context, cluster, innerNamespace, logIn),
     ...(await loadRosters(context, name, await findConfiguredClusterNameByAddress(context, cluster, namespace))),
   };
 }
@@ -56,10 +56,14 @@ export function findConfiguredRosterFile(
  */
 export function assertCeremonyScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
-  const script = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
-  throw new QuorateError('usage', `the ceremony script is for ${script}, not for the namespace ${cluster.namespace}`, {
-    hint: 'Remove --namespace and unset BAO_NAMESPACE and VAULT_NAMESPACE, or use another ceremony script.',
-  });
+  const scriptTarget = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
+  throw new QuorateError(
+    'usage',
+    `the ceremony script is for ${scriptTarget}, not for the namespace ${cluster.namespace}`,
+    {
+      hint: 'Remove --namespace and unset BAO_NAMESPACE and VAULT_NAMESPACE, or use another ceremony script.',
+    },
+  );
 }
 
 /** Errors that fail the ceremony before any participant is prompted. */
@@ -74,17 +78,17 @@ export async function assertNamespaceSealStatusReadable(
   signal: AbortSignal,
 ): Promise<void> {
   if (cluster.namespace === undefined) return;
-  let hopeless: QuorateError | undefined;
+  let fatalError: QuorateError | undefined;
   for (const peer of cluster.peers) {
     try {
       await peer.sealStatus({ signal });
       return;
     } catch (error) {
       rethrowUnexpected(error);
-      if (FATAL_SEAL_STATUS_CODES.has(error.code)) hopeless ??= error;
+      if (FATAL_SEAL_STATUS_CODES.has(error.code)) fatalError ??= error;
     }
   }
-  if (hopeless !== undefined) throw hopeless;
+  if (fatalError !== undefined) throw fatalError;
 }
 
 /** Returns the name in quorate.yaml of a cluster selected by address, if an entry there lists all of its addresses. */
@@ -114,14 +118,14 @@ export async function loadRosters(
     [key, roster] as const,
     ...namespaces.map((one) => [formatClusterOrNamespaceName(key, one.path), one.roster] as const),
   ]);
-  let own: Roster | undefined;
+  let targetRoster: Roster | undefined;
   const otherRosters: Roster[] = [];
   for (const [key, file] of files) {
     if (file === undefined || !existsSync(file)) continue;
     const { loadRoster } = await import('../../roster/roster.ts');
     const loaded = await loadRoster(file);
-    if (key === name) own = loaded;
+    if (key === name) targetRoster = loaded;
     else if (key !== alias) otherRosters.push(loaded);
   }
-  return { otherRosters, ...omitUndefined({ roster: own }) };
+  return { otherRosters, ...omitUndefined({ roster: targetRoster }) };
 }

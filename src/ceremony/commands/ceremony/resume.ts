@@ -1,7 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { readTextFile } from '../../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { shareInputOptions } from '../../cli/share-sources.ts';
@@ -14,7 +14,7 @@ export const command = defineCommand({
     ...clusterOptions,
     ...loginOption,
     'longest-wait': acceptFailedCheckOptions['longest-wait'],
-    ...remoteExchangeFolderOption,
+    ...remoteFolderOption,
     'script-folder': {
       value: 'DIR',
       description: 'the folder with the files that the ceremony script refers to, if it has moved',
@@ -40,27 +40,30 @@ export const command = defineCommand({
       import('../../record/read.ts'),
       import('./summary.ts'),
     ]);
-    const place = await locateRecord(resolve(context.cwd, record));
-    const { lines } = await readRecord(place.record);
+    const location = await locateRecord(resolve(context.cwd, record));
+    const { lines } = await readRecord(location.record);
     const opened = getCeremonyOpenedEvent(lines);
     const loaded = await loadCeremonyScript(
-      await readTextFile(join(place.folder, CEREMONY_SCRIPT_FILE)),
+      await readTextFile(join(location.folder, CEREMONY_SCRIPT_FILE)),
       CEREMONY_SCRIPT_FILE,
     );
     // Options override the recorded name, which is not in quorate.yaml if the server was selected by address.
     const { login, ...choice } = pickClusterOptions(values);
     const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
     const cluster = await context.cluster({ ...servers, ...omitUndefined({ login }) });
-    const named = values['script-folder'];
+    const scriptFolderOption = values['script-folder'];
     const scriptFile = opened.scriptFile ?? CEREMONY_SCRIPT_FILE;
-    const scriptFolder = named === undefined ? dirname(resolve(context.cwd, scriptFile)) : resolve(context.cwd, named);
+    const scriptFolder =
+      scriptFolderOption === undefined
+        ? dirname(resolve(context.cwd, scriptFile))
+        : resolve(context.cwd, scriptFolderOption);
     return runCeremonyWithSummary(context, {
       loaded,
       scriptFile,
       scriptFolder,
       cluster,
       values,
-      resume: place.folder,
+      resume: location.folder,
     });
   },
 });

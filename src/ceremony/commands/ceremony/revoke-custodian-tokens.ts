@@ -19,23 +19,23 @@ import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
 /** Revokes a completed ceremony's manually issued tickets, if any, and reports a failure. */
 export async function revokeManuallyIssuedCustodianTokens(
   { output }: Pick<CommandContext, 'output'>,
-  setting: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
+  environment: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
   folder: string,
 ): Promise<void> {
   const { lines } = await readRecord(join(folder, RECORD_FILE));
   const opened = lines[0];
   if (opened?.event !== 'ceremony.opened' || !listSentCeremonyInvitations(lines).some(requiresCustodianTokens)) return;
-  const had = lines.some((line) => upgradeLegacyLine(line).event === 'tickets.bound');
+  const hadTickets = lines.some((line) => upgradeLegacyLine(line).event === 'tickets.bound');
   try {
-    const { home = '' } = setting.cluster;
+    const { home = '' } = environment.cluster;
     // A ceremony may have left its namespace sealed.
-    const ended = await withPeerSession(setting, await requireClusterLeader(setting), (session) =>
+    const isRevoked = await withPeerSession(environment, await requireClusterLeader(environment), (session) =>
       deleteCustodianTokenPolicyAndRoles(createCustodianTokenIssuer(session.inNamespace(home), folder), opened.id),
     );
-    if (ended) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
+    if (isRevoked) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    if (!had) return;
+    if (!hadTickets) return;
     output.say(
       `This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`,
     );
@@ -47,18 +47,18 @@ export async function revokeManuallyIssuedCustodianTokens(
  */
 export async function revokeCustodianTokensSentInInvitations(
   { output }: Pick<CommandContext, 'output'>,
-  setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
+  environment: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
   folder: string,
 ): Promise<void> {
   const record = join(folder, RECORD_FILE);
   if (!existsSync(record)) return;
   try {
     const accessors = listCustodianTokenAccessors((await readRecord(record)).lines);
-    const left = await revokeAtAnyPeer(setting, accessors);
-    if (left.length > 0) {
+    const unrevoked = await revokeAtAnyPeer(environment, accessors);
+    if (unrevoked.length > 0) {
       const hours = CUSTODIAN_TOKEN_TTL_SECONDS / 3600;
       output.warn(
-        `these tickets (custodians' Vault tokens) may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
+        `these tickets (custodians' Vault tokens) may stay valid until they expire, within ${hours} hours. Accessors: ${unrevoked.join(' ')}`,
       );
     } else if (accessors.length > 0) output.say("The custodians' tickets (Vault tokens) are revoked.");
   } catch (error) {
@@ -72,19 +72,19 @@ export async function revokeCustodianTokensSentInInvitations(
  * command exits promptly.
  */
 async function revokeAtAnyPeer(
-  setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
+  environment: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
   accessors: readonly string[],
 ): Promise<readonly string[]> {
-  let left = accessors;
-  for (const peer of setting.cluster.peers) {
-    if (left.length === 0) break;
-    const remaining = left;
-    left = await withPeerSession(setting, peer, (session) => revokeCustodianTokensByAccessor(session, remaining)).catch(
-      (error: unknown) => {
-        rethrowUnexpected(error);
-        return remaining;
-      },
-    );
+  let unrevoked = accessors;
+  for (const peer of environment.cluster.peers) {
+    if (unrevoked.length === 0) break;
+    const remaining = unrevoked;
+    unrevoked = await withPeerSession(environment, peer, (session) =>
+      revokeCustodianTokensByAccessor(session, remaining),
+    ).catch((error: unknown) => {
+      rethrowUnexpected(error);
+      return remaining;
+    });
   }
-  return left;
+  return unrevoked;
 }

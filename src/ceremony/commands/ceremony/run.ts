@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
 import { readTextFile } from '../../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { shareInputOptions } from '../../cli/share-sources.ts';
 
@@ -11,7 +11,7 @@ export const command = defineCommand({
     ...shareInputOptions,
     records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptFailedCheckOptions,
-    ...remoteExchangeFolderOption,
+    ...remoteFolderOption,
   },
   examples: [
     { command: 'quorate ceremony run ceremonies/init.yaml', text: 'runs the ceremony script, and prints each step' },

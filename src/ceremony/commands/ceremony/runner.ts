@@ -53,8 +53,8 @@ export interface CeremonyRunOptions {
 }
 
 /** Returns the records folder: from the option, else from quorate.yaml, else `./records`. */
-export async function resolveRecordsFolder(context: CommandContext, named?: string): Promise<string> {
-  if (named !== undefined) return resolve(context.cwd, named);
+export async function resolveRecordsFolder(context: CommandContext, folderOption?: string): Promise<string> {
+  if (folderOption !== undefined) return resolve(context.cwd, folderOption);
   return (await context.config())?.records ?? resolve(context.cwd, 'records');
 }
 
@@ -81,16 +81,17 @@ export async function runOrResumeCeremony(
   const { cluster, values } = options;
   // Validate the options before any request is sent.
   const sources = parseShareSources(values);
-  const wait = values['longest-wait'];
-  const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : parseWaitMinutes(wait)) * 60_000;
+  const waitOption = values['longest-wait'];
+  const longestWaitMs =
+    (waitOption === undefined ? cluster.policy['longest-wait-minutes'] : parseWaitMinutes(waitOption)) * 60_000;
   context.prompts.patience(longestWaitMs);
-  const held = context.heldLogin(cluster);
-  const local = await buildCeremonyEnvironment(context, programs, { ...options, sources }, held);
-  const remote = await openExchange(context, programs, local, values, longestWaitMs);
-  const setting = { ...local, ...omitUndefined({ remote }) };
-  let complete: CeremonyOutcome | undefined;
+  const cachedLogin = context.heldLogin(cluster);
+  const localEnvironment = await buildCeremonyEnvironment(context, programs, { ...options, sources }, cachedLogin);
+  const remote = await openExchange(context, programs, localEnvironment, values, longestWaitMs);
+  const environment = { ...localEnvironment, ...omitUndefined({ remote }) };
+  let completedOutcome: CeremonyOutcome | undefined;
   const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
-    complete = outcome;
+    completedOutcome = outcome;
     // Install the roster first: notifying custodians takes seconds, and an interruption must not leave the old roster.
     try {
       await installNewRoster(context, cluster, options.loaded, outcome.folder);
@@ -102,41 +103,41 @@ export async function runOrResumeCeremony(
   let folder = options.resume;
   try {
     if (folder !== undefined) {
-      return await finish(await resumeCeremony(options.loaded, setting, folder));
+      return await finish(await resumeCeremony(options.loaded, environment, folder));
     }
     const records = await resolveRecordsFolder(context, values.records);
-    const waiting = await findUnfinishedKeyChangeCeremony(records, options.loaded.script);
-    if (waiting !== undefined) {
-      const place = formatRelativePath(context.cwd, waiting.folder);
-      const what = `the ceremony in ${place} is unfinished, and may be the only record of which shares are valid`;
-      context.output.warn(`${what}. Consider resuming it instead: quorate ceremony resume ${place}`);
+    const unfinished = await findUnfinishedKeyChangeCeremony(records, options.loaded.script);
+    if (unfinished !== undefined) {
+      const recordPath = formatRelativePath(context.cwd, unfinished.folder);
+      const warning = `the ceremony in ${recordPath} is unfinished, and may be the only record of which shares are valid`;
+      context.output.warn(`${warning}. Consider resuming it instead: quorate ceremony resume ${recordPath}`);
     }
-    const outcome = await startCeremony(options.loaded, setting, {
+    const outcome = await startCeremony(options.loaded, environment, {
       records,
       scriptFile: options.scriptFile,
       rehearsal: context.env['QUORATE_REHEARSAL'] === '1',
-      onFolder: (made) => {
-        folder = made;
-        options.onFolder?.(made);
+      onFolder: (newFolder) => {
+        folder = newFolder;
+        options.onFolder?.(newFolder);
       },
     });
     return await finish(outcome);
   } catch (error) {
-    if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
+    if (folder !== undefined && completedOutcome === undefined) await remote?.close(folder, 'stopped');
     if (folder !== undefined && options.resume === undefined && (await deleteRecordIfNothingHappened(folder))) {
       context.output.say();
       context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
     } else if (folder !== undefined && !isQuorateError(error, 'usage')) {
       context.output.say();
-      const place = formatRelativePath(context.cwd, folder);
-      context.output.say(`record  ${place}`);
+      const recordPath = formatRelativePath(context.cwd, folder);
+      context.output.say(`record  ${recordPath}`);
       context.output.say('        resume with:');
-      const away = values.remote === undefined ? '' : ` --remote ${values.remote}`;
-      context.output.say(`        quorate ceremony resume ${place}${away}`);
+      const remoteFlag = values.remote === undefined ? '' : ` --remote ${values.remote}`;
+      context.output.say(`        quorate ceremony resume ${recordPath}${remoteFlag}`);
     }
     throw error;
   } finally {
-    await revokeCeremonyToken(context, held);
+    await revokeCeremonyToken(context, cachedLogin);
   }
 }
 
@@ -153,11 +154,11 @@ function parseWaitMinutes(text: string): number {
  * @throws QuorateError `terminal-needed`, before any request, if the script has a manual step and there is no terminal.
  */
 function assertTerminalForManualSteps({ prompts }: CommandContext, { loaded, resume }: CeremonyRunOptions): void {
-  const [act] = loaded.script.people;
-  if (prompts.interactive || act === undefined || resume !== undefined) return;
+  const [manualStep] = loaded.script.people;
+  if (prompts.interactive || manualStep === undefined || resume !== undefined) return;
   throw new QuorateError(
     'terminal-needed',
-    `the ceremony script has a manual step before the step ${act.before}, which needs a terminal`,
+    `the ceremony script has a manual step before the step ${manualStep.before}, which needs a terminal`,
     {
       hint: 'Nothing was sent. Run the ceremony at a terminal, or remove the "people" entry from the ceremony script.',
     },
@@ -184,10 +185,10 @@ async function openExchange(
 /** Revokes the command's tokens, and prints the accessor of any that could not be revoked. */
 export async function revokeCeremonyToken(
   { output }: Pick<CommandContext, 'output'>,
-  held: Pick<CeremonyAdminSession, 'end'>,
+  cachedLogin: Pick<CeremonyAdminSession, 'end'>,
 ): Promise<void> {
-  for (const left of await held.end()) {
-    output.say(`The ceremony's token may stay valid until it expires: accessor ${left}`);
+  for (const accessor of await cachedLogin.end()) {
+    output.say(`The ceremony's token may stay valid until it expires: accessor ${accessor}`);
   }
 }
 
@@ -195,16 +196,16 @@ async function buildCeremonyEnvironment(
   context: CommandContext,
   programs: ExternalPrograms,
   options: CeremonyRunOptions & { readonly sources: readonly ShareSource[] },
-  held: CeremonyAdminSession,
+  cachedLogin: CeremonyAdminSession,
 ): Promise<CeremonyEnvironment> {
   const { output } = context;
   const { cluster, loaded, values, sources } = options;
   const { namespace } = loaded.script;
   if (options.resume === undefined) assertCeremonyScriptNamespaceMatches(cluster, namespace);
-  const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, held.login);
-  await assertNamespaceSealStatusReadable(place, context.signal);
+  const target = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, cachedLogin.login);
+  await assertNamespaceSealStatusReadable(target, context.signal);
   return {
-    ...place,
+    ...target,
     policy: cluster.policy,
     tools: await createCeremonyDependencies(context),
     signal: context.signal,
@@ -215,7 +216,7 @@ async function buildCeremonyEnvironment(
     accepted: parseAcceptedFailedChecks(values),
     people: createTerminalParticipantPrompts(context, programs, {
       sources,
-      ...omitUndefined({ roster: place.roster, reset: values.reset }),
+      ...omitUndefined({ roster: target.roster, reset: values.reset }),
     }),
     confirm: context.prompts.interactive ? (question) => context.prompts.confirm(question) : undefined,
     onStep: (number, step, steps) => {

@@ -23,9 +23,9 @@ const CUSTODIAN_STOP_CODES = new Set<string>([
  */
 export async function runCeremonyWithSummary(context: CommandContext, options: CeremonyRunOptions): Promise<undefined> {
   let folder = options.resume;
-  const onFolder = (made: string): void => {
-    folder = made;
-    options.onFolder?.(made);
+  const onFolder = (newFolder: string): void => {
+    folder = newFolder;
+    options.onFolder?.(newFolder);
   };
   const outcome = await runOrResumeCeremony(context, { ...options, onFolder }).catch(async (error: unknown) => {
     const isStopped = isQuorateError(error) && CUSTODIAN_STOP_CODES.has(error.code);
@@ -35,9 +35,9 @@ export async function runCeremonyWithSummary(context: CommandContext, options: C
     throw error;
   });
   const { cluster, loaded, scriptFolder } = options;
-  const after = await runPostInitSetup(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
-  const { snippet: _, ...facts } = after;
-  context.output.result({ ...outcome, ...facts }, () => formatCeremonySummary(outcome, after));
+  const postInit = await runPostInitSetup(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
+  const { snippet: _, ...postInitFields } = postInit;
+  context.output.result({ ...outcome, ...postInitFields }, () => formatCeremonySummary(outcome, postInit));
   return undefined;
 }
 
@@ -46,16 +46,16 @@ export function formatCeremonySummary(
   { folder, head, signers, issued = [] }: CeremonyOutcome,
   { roster, snippet }: PostInitResult = {},
 ): string[] {
-  const place = formatRelativePath(process.cwd(), folder);
+  const recordPath = formatRelativePath(process.cwd(), folder);
   return [
     '',
     'Complete. Read the final hash of the record aloud, and compare:',
     `  ${head}`,
     ...wrapLines(digestToPgpWords(head).join(' '), 80, '  '),
     '',
-    `  record  ${place}`,
-    `  report  ${place}/report.html`,
-    ...issued.map((one) => formatIssuedShares(place, one)),
+    `  record  ${recordPath}`,
+    `  report  ${recordPath}/report.html`,
+    ...issued.map((one) => formatIssuedShares(recordPath, one)),
     ...(roster === undefined
       ? []
       : [`  roster  ${formatRelativePath(process.cwd(), roster)}   (review it, commit it)`]),
@@ -69,7 +69,7 @@ export function formatCeremonySummary(
         )
       : [
           ...wrapLines(`Each participant signs under their own name (${signers.join(', ')}):`, 80, ''),
-          `  quorate ceremony sign ${place} \\`,
+          `  quorate ceremony sign ${recordPath} \\`,
           `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(signers[0])}`,
           'With a key from quorate custodian init, leave out --key and --as.',
         ]),
@@ -79,12 +79,12 @@ export function formatCeremonySummary(
 /**
  * Formats the location of issued shares, with a reminder: a custodian who takes no copy has no share when it is needed.
  */
-function formatIssuedShares(place: string, { folder, state }: IssuedShareSet): string {
-  const what =
+function formatIssuedShares(recordPath: string, { folder, state }: IssuedShareSet): string {
+  const note =
     state === 'void'
       ? 'discarded: these shares are not valid'
       : 'custodians must keep their share, unless "ceremony join" stored it';
-  return `  shares  ${place}/${folder}/\n          (${what})`;
+  return `  shares  ${recordPath}/${folder}/\n          (${note})`;
 }
 
 function formatAuthInstructions({ instruction, lines }: YamlSnippet): string[] {

@@ -23,23 +23,26 @@ export async function installNewRoster(
   { kind: { name: kind }, script }: LoadedCeremonyScript,
   folder: string,
 ): Promise<void> {
-  const place = findConfiguredRosterFile(cluster, script.namespace);
-  const made = join(folder, ROSTER_FILE);
+  const rosterPath = findConfiguredRosterFile(cluster, script.namespace);
+  const newRosterPath = join(folder, ROSTER_FILE);
   if (
-    place === undefined ||
+    rosterPath === undefined ||
     !(ROSTER_ADVANCING_KINDS.has(kind) || ROSTER_RESTORING_KINDS.has(kind)) ||
-    !existsSync(made)
+    !existsSync(newRosterPath)
   )
     return;
   const { canReplaceRoster, loadRoster } = await import('../../roster/roster.ts');
-  const [next, there] = [await loadRoster(made), existsSync(place) ? await loadRoster(place) : undefined];
-  const takesItsPlace = there === undefined || ROSTER_RESTORING_KINDS.has(kind) || canReplaceRoster(next, there);
-  if (takesItsPlace) await replaceFile(place, await readTextFile(made));
-  const what = `share generation ${next.generation}: review, sign and commit this file`;
-  const [kept, fresh] = [formatRelativePath(cwd, place), formatRelativePath(cwd, made)];
+  const [next, current] = [
+    await loadRoster(newRosterPath),
+    existsSync(rosterPath) ? await loadRoster(rosterPath) : undefined,
+  ];
+  const shouldReplace = current === undefined || ROSTER_RESTORING_KINDS.has(kind) || canReplaceRoster(next, current);
+  if (shouldReplace) await replaceFile(rosterPath, await readTextFile(newRosterPath));
+  const note = `share generation ${next.generation}: review, sign and commit this file`;
+  const [existingName, newName] = [formatRelativePath(cwd, rosterPath), formatRelativePath(cwd, newRosterPath)];
   output.say(
-    takesItsPlace
-      ? `roster  ${kept}   (${what})`
-      : `roster  ${fresh}   (${what}; not copied to ${kept}, which is newer)`,
+    shouldReplace
+      ? `roster  ${existingName}   (${note})`
+      : `roster  ${newName}   (${note}; not copied to ${existingName}, which is newer)`,
   );
 }

@@ -22,18 +22,18 @@ export async function verifyRecordAgainstAuditLogs(
 ): Promise<AuditVerificationResult> {
   const { signal, output } = context;
   const { lines } = await readRecord(record);
-  const asks = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
-  const login = asks ? await logInToCluster(context, choice, { unchecked: false }) : undefined;
+  const usesCluster = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
+  const login = usesCluster ? await logInToCluster(context, choice, { unchecked: false }) : undefined;
   try {
     return await output.progress('reading the audit logs', () =>
       verifyAgainstAuditLogs({
         lines,
         logs: openAuditLogsFromArguments(logs, context),
         others: async () => {
-          const beside = new RecordedCeremonies(dirname(resolve(folder)));
-          await beside.refresh();
-          const [own] = lines;
-          return beside.all().filter(({ id }) => own?.event !== 'ceremony.opened' || id !== own.id);
+          const siblingRecords = new RecordedCeremonies(dirname(resolve(folder)));
+          await siblingRecords.refresh();
+          const [firstLine] = lines;
+          return siblingRecords.all().filter(({ id }) => firstLine?.event !== 'ceremony.opened' || id !== firstLine.id);
         },
         signal,
         ...(login === undefined ? {} : { ask: (text: string) => fetchAuditHashes(login.session, text) }),

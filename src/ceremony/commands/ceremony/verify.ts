@@ -10,13 +10,13 @@ import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 function mergeAuditFindings(
-  folder: RecordVerification,
+  folderResult: RecordVerification,
   { findings, audit }: AuditVerificationResult,
 ): RecordVerification {
   return {
-    ...folder,
-    ok: folder.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
-    findings: [...folder.findings, ...findings],
+    ...folderResult,
+    ok: folderResult.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
+    findings: [...folderResult.findings, ...findings],
     audit,
   };
 }
@@ -42,9 +42,9 @@ function formatVerification(verification: RecordVerification, paint: TextColours
     lines.push(...wrapLines(`${ceremony.title}, on ${ceremony.cluster}, ${times}`), ceremony.id, '');
   }
   for (const { subject, severity, message, line } of verification.findings) {
-    const place = line === undefined ? '' : `line ${line}: `;
-    const lead = `  ${colour[severity](OUTCOME_LABELS[severity].padEnd(10))}${subject.padEnd(12)}`;
-    lines.push(...wrapWithHangingIndent(lead, `${place}${message}`));
+    const linePrefix = line === undefined ? '' : `line ${line}: `;
+    const prefix = `  ${colour[severity](OUTCOME_LABELS[severity].padEnd(10))}${subject.padEnd(12)}`;
+    lines.push(...wrapWithHangingIndent(prefix, `${linePrefix}${message}`));
   }
   const signers = verification.signers.map(
     ({ name, roles, signature }) => `  ${signature.padEnd(11)} ${name} (${roles.join(', ')})`,
@@ -55,18 +55,21 @@ function formatVerification(verification: RecordVerification, paint: TextColours
   );
   if (calls.length > 0) lines.push('', "The ceremony's requests in the audit logs (UTC):", ...calls.flat());
   lines.push('', `head  ${verification.head}`, ...wrapLines(verification.words, 80, '      '), '');
-  const wrong = verification.findings.filter(({ severity }) => severity === 'error').length;
-  const open = verification.findings.filter(({ severity }) => severity === 'unchecked').length;
+  const failedCount = verification.findings.filter(({ severity }) => severity === 'error').length;
+  const uncheckedCount = verification.findings.filter(({ severity }) => severity === 'unchecked').length;
   if (verification.ok) lines.push(paint.good('Verified.'));
-  else lines.push(paint.bad(`NOT verified: ${wrong} failed, ${open} unchecked.`));
+  else lines.push(paint.bad(`NOT verified: ${failedCount} failed, ${uncheckedCount} unchecked.`));
   return lines;
 }
 
-function checkRoles(known: readonly ParticipantRole[], asked: readonly string[]): readonly ParticipantRole[] {
-  return asked.map((role) => {
-    const found = known.find((each) => each === role);
-    if (found === undefined) throw new QuorateError('usage', `--require takes one of ${known.join(', ')}`);
-    return found;
+function checkRoles(
+  validRoles: readonly ParticipantRole[],
+  requestedRoles: readonly string[],
+): readonly ParticipantRole[] {
+  return requestedRoles.map((role) => {
+    const match = validRoles.find((each) => each === role);
+    if (match === undefined) throw new QuorateError('usage', `--require takes one of ${validRoles.join(', ')}`);
+    return match;
   });
 }
 
@@ -118,11 +121,11 @@ export const command = defineCommand({
       text: 'compare with the audit logs of all servers, including rotated and compressed logs',
     },
   ],
-  async run(context, values, [record, ...more]) {
+  async run(context, values, [record, ...extraLogs]) {
     if (record === undefined) {
       throw new QuorateError('usage', 'no ceremony record was specified', { hint: "Pass the ceremony's folder." });
     }
-    const logs = [...(values.audit ?? []), ...more];
+    const logs = [...(values.audit ?? []), ...extraLogs];
     if (values.audit === undefined && logs.length > 0) {
       throw new QuorateError('usage', 'only one ceremony record can be verified at a time', {
         hint: 'To pass audit logs, put them after --audit.',
@@ -137,7 +140,7 @@ export const command = defineCommand({
     const { cwd, output, signal } = context;
     const { 'allowed-signers': allowed, 'revoked-keys': revoked } = values;
     const place = await locateRecord(resolve(cwd, record));
-    const folder = await verifyRecordFolder({
+    const folderResult = await verifyRecordFolder({
       place,
       allowedSigners: allowed === undefined ? undefined : resolve(cwd, allowed),
       revokedKeys: revoked === undefined ? undefined : resolve(cwd, revoked),
@@ -148,9 +151,9 @@ export const command = defineCommand({
     });
     const verification =
       logs.length === 0
-        ? folder
+        ? folderResult
         : mergeAuditFindings(
-            folder,
+            folderResult,
             await (
               await import('./verify-against-audit-logs.ts')
             ).verifyRecordAgainstAuditLogs(context, values, place, logs),

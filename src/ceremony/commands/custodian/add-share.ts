@@ -67,8 +67,8 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file]) {
-    const named = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];
-    const rosters = [...(await loadKnownRosters(context)), ...named];
+    const extraRosters = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];
+    const rosters = [...(await loadKnownRosters(context)), ...extraRosters];
     if (rosters.length === 0) {
       throw new QuorateError('usage', 'cannot identify the share: no custodian roster was found', {
         hint: 'Run this in the folder of quorate.yaml, or give --roster FILE.',
@@ -92,16 +92,16 @@ async function readShare(
   file: string | undefined,
   rosters: readonly Roster[],
 ): Promise<ReadShare> {
-  const given = file === undefined ? undefined : await readShareFile(resolve(context.cwd, file));
+  const contents = file === undefined ? undefined : await readShareFile(resolve(context.cwd, file));
   try {
-    const message = given?.expose((bytes) => (isPgpMessage(bytes) ? decodePgpMessage(bytes) : undefined));
+    const message = contents?.expose((bytes) => (isPgpMessage(bytes) ? decodePgpMessage(bytes) : undefined));
     if (message !== undefined) {
       const share = await decryptShare(context, values, message);
       return await withShare(share, () => Promise.resolve({ listed: requireShareInRosters(rosters, share), message }));
     }
     // Read the key before prompting, so that the custodian does not type a share that cannot be stored.
     const publicKey = await readOwnPublicKey(context, values);
-    const share = given === undefined ? await askShare(context) : parseIssuedShare(given);
+    const share = contents === undefined ? await askShare(context) : parseIssuedShare(contents);
     return await withShare(share, async () => {
       const listed = requireShareInRosters(rosters, share);
       return {
@@ -110,7 +110,7 @@ async function readShare(
       };
     });
   } finally {
-    given?.wipe();
+    contents?.wipe();
   }
 }
 
@@ -187,16 +187,16 @@ async function askShare({ prompts, output }: CommandContext): Promise<Share> {
           ? 'Your share, or line 1 of its paper copy (hidden)'
           : `Line ${lines + 1}, with its checksum (hidden)`;
       const answer = await prompts.secret(question, { instead: 'FILE' });
-      const typed = answer.expose((bytes) => concatBytes([accepted, bytes, Uint8Array.of(0x0a)]));
+      const enteredText = answer.expose((bytes) => concatBytes([accepted, bytes, Uint8Array.of(0x0a)]));
       try {
-        const correct = countValidPaperCopyLines(typed);
-        if (correct === undefined && lines === 0) return parseIssuedShare(answer);
-        if (correct === lines + 1 || correct === PAPER_COPY_LINE_COUNT) {
+        const validLineCount = countValidPaperCopyLines(enteredText);
+        if (validLineCount === undefined && lines === 0) return parseIssuedShare(answer);
+        if (validLineCount === lines + 1 || validLineCount === PAPER_COPY_LINE_COUNT) {
           accepted.fill(0);
-          accepted = typed.slice();
-          lines = correct;
+          accepted = enteredText.slice();
+          lines = validLineCount;
         } else {
-          output.say(`  Line ${(correct ?? lines) + 1} does not match its checksum. Type it again.`);
+          output.say(`  Line ${(validLineCount ?? lines) + 1} does not match its checksum. Type it again.`);
         }
       } catch (error) {
         if (!isQuorateError(error, 'share-invalid')) throw error;
@@ -204,7 +204,7 @@ async function askShare({ prompts, output }: CommandContext): Promise<Share> {
         output.say('  A line of a paper copy ends with its checksum, in parentheses.');
       } finally {
         answer.wipe();
-        typed.fill(0);
+        enteredText.fill(0);
       }
     }
     const text = new Secret(accepted);

@@ -40,34 +40,34 @@ async function checkKeys(
   files: readonly { readonly name: string; readonly read: () => Promise<Uint8Array> }[],
   options: { readonly now: Date; readonly minimumValidityDays: number },
 ): Promise<readonly KeyCheckResult[]> {
-  const verdicts: KeyCheckResult[] = [];
+  const results: KeyCheckResult[] = [];
   for (const { name, read } of files) {
     try {
       const bytes = await read();
-      const facts = await openpgp.checkPublicKey(bytes, options);
-      const twin = verdicts.find((one) => one.usable && one.fingerprint === facts.fingerprint);
-      if (twin !== undefined)
-        throw new QuorateError('key-unusable', `duplicate of the key in ${twin.file}`, {
+      const keyInfo = await openpgp.checkPublicKey(bytes, options);
+      const duplicate = results.find((one) => one.usable && one.fingerprint === keyInfo.fingerprint);
+      if (duplicate !== undefined)
+        throw new QuorateError('key-unusable', `duplicate of the key in ${duplicate.file}`, {
           hint: 'Give each custodian a separate key.',
         });
-      verdicts.push({ file: name, usable: true, ...facts, signer: await describeSigner(name, bytes, facts) });
+      results.push({ file: name, usable: true, ...keyInfo, signer: await describeSigner(name, bytes, keyInfo) });
     } catch (error) {
       rethrowUnlessQuorateError(error);
-      verdicts.push({ file: name, usable: false, error });
+      results.push({ file: name, usable: false, error });
     }
   }
-  return verdicts;
+  return results;
 }
 
-async function describeSigner(file: string, bytes: Uint8Array, facts: PgpPublicKeyInfo): Promise<Signer | undefined> {
-  const parsed = v.safeParse(v.strictTuple([personNameSchema]), facts.userIds);
+async function describeSigner(file: string, bytes: Uint8Array, keyInfo: PgpPublicKeyInfo): Promise<Signer | undefined> {
+  const parsed = v.safeParse(v.strictTuple([personNameSchema]), keyInfo.userIds);
   const ssh = await exportSshKeyFromPgpKey(bytes);
   if (!parsed.success || ssh === undefined) return undefined;
   const [name] = parsed.output;
   // Records and rosters spell the principal differently when the name has accents.
   const principals = new Set([toSignatureFileBaseName(name), slugifyPersonName(name)]);
   return {
-    entry: createCeremonyScriptCustodianEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
+    entry: createCeremonyScriptCustodianEntry({ name, pgp: keyInfo.fingerprint, ssh: ssh.fingerprint }, basename(file)),
     allowedSigner: `${[...principals].join(',')} ${ssh.line}`,
   };
 }
@@ -86,13 +86,13 @@ async function findOwnKey({ env }: CommandContext): Promise<{ name: string; read
  * Returns the key's line for an allowed signers file.
  * @throws QuorateError `key-unusable`.
  */
-function toAllowedSigner(verdict: KeyCheckResult): string {
-  if (!verdict.usable)
-    throw new QuorateError('key-unusable', `${verdict.file}: ${verdict.error.message}`, { hint: verdict.error.hint });
-  if (verdict.signer !== undefined) return verdict.signer.allowedSigner;
+function toAllowedSigner(result: KeyCheckResult): string {
+  if (!result.usable)
+    throw new QuorateError('key-unusable', `${result.file}: ${result.error.message}`, { hint: result.error.hint });
+  if (result.signer !== undefined) return result.signer.allowedSigner;
   throw new QuorateError(
     'key-unusable',
-    `${verdict.file} has no SSH signing key: it was not created by \`quorate custodian init\``,
+    `${result.file} has no SSH signing key: it was not created by \`quorate custodian init\``,
     {
       hint: 'Ask its owner for their SSH public key, and add it to the allowed signers file by hand.',
     },
@@ -131,25 +131,25 @@ export const command = defineCommand({
     const days = values['valid-for'] ?? DEFAULT_MIN_VALIDITY_DAYS.toString();
     if (!/^\d{1,5}$/.test(days)) throw new QuorateError('usage', '--valid-for takes a number of days');
     const files = args.map((name) => ({ name, read: async () => await readFileWithLimit(resolve(context.cwd, name)) }));
-    const verdicts = await checkKeys(await context.openpgp(), files.length > 0 ? files : [await findOwnKey(context)], {
+    const results = await checkKeys(await context.openpgp(), files.length > 0 ? files : [await findOwnKey(context)], {
       now: new Date(),
       minimumValidityDays: Number(days),
     });
     if (values['allowed-signers'] === true) {
-      const signers = verdicts.map(toAllowedSigner);
+      const signers = results.map(toAllowedSigner);
       context.output.result(signers, () => signers);
       return EXIT.done;
     }
-    context.output.result(verdicts.map(asJson), () =>
-      verdicts.flatMap((verdict) => formatKeyVerdict(verdict, context.output.paint)),
+    context.output.result(results.map(asJson), () =>
+      results.flatMap((result) => formatKeyVerdict(result, context.output.paint)),
     );
-    return verdicts.every(({ usable }) => usable) ? EXIT.done : EXIT.usage;
+    return results.every(({ usable }) => usable) ? EXIT.done : EXIT.usage;
   },
 });
 
-function asJson(verdict: KeyCheckResult): Record<string, unknown> {
-  if (!verdict.usable) return { file: verdict.file, usable: false, error: verdict.error.toJSON() };
-  const { file, fingerprint, userIds, algorithm, expires } = verdict;
+function asJson(result: KeyCheckResult): Record<string, unknown> {
+  if (!result.usable) return { file: result.file, usable: false, error: result.error.toJSON() };
+  const { file, fingerprint, userIds, algorithm, expires } = result;
   return {
     file,
     usable: true,
@@ -157,22 +157,22 @@ function asJson(verdict: KeyCheckResult): Record<string, unknown> {
     userIds,
     algorithm,
     expires: expires?.toISOString() ?? null,
-    ...verdict.signer,
+    ...result.signer,
   };
 }
 
-function formatKeyVerdict(verdict: KeyCheckResult, paint: TextColours): readonly string[] {
-  if (!verdict.usable) {
-    const { message, hint } = verdict.error;
-    return [`${paint.bad('FAIL')}  ${verdict.file}   ${message}`, ...(hint === undefined ? [] : [`      ${hint}`])];
+function formatKeyVerdict(result: KeyCheckResult, paint: TextColours): readonly string[] {
+  if (!result.usable) {
+    const { message, hint } = result.error;
+    return [`${paint.bad('FAIL')}  ${result.file}   ${message}`, ...(hint === undefined ? [] : [`      ${hint}`])];
   }
-  const { file, fingerprint, userIds, algorithm, expires } = verdict;
-  const end = expires === null ? 'never expires' : `expires ${expires.toISOString().slice(0, 10)}`;
+  const { file, fingerprint, userIds, algorithm, expires } = result;
+  const expiry = expires === null ? 'never expires' : `expires ${expires.toISOString().slice(0, 10)}`;
   return [
     `${paint.good('ok')}    ${file}   ${userIds.map(replaceControlCharacters).join(', ')}`,
     `      ${formatPgpFingerprint(fingerprint)}`,
-    `      ${algorithm}, ${end}`,
-    ...(verdict.signer === undefined ? [] : ['', ...renderCeremonyScriptCustodianEntry(verdict.signer.entry), '']),
+    `      ${algorithm}, ${expiry}`,
+    ...(result.signer === undefined ? [] : ['', ...renderCeremonyScriptCustodianEntry(result.signer.entry), '']),
   ];
 }
 

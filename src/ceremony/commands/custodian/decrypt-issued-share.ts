@@ -20,12 +20,12 @@ export type ShareDecryptionKey =
  * Decrypts a message. The caller wipes the result.
  * @throws QuorateError as `GpgCli.decrypt`, `OpenPgp.decryptWithKeyFile`.
  */
-async function decryptWithChosenKey(message: Uint8Array, opener: ShareDecryptionKey): Promise<Secret> {
-  if (opener.kind === 'keys') return await opener.keys.decrypt(message);
-  const { openpgp, passphrase: ask } = opener;
-  return await opener.key.expose(async (key) => {
+async function decryptWithChosenKey(message: Uint8Array, decryptionKey: ShareDecryptionKey): Promise<Secret> {
+  if (decryptionKey.kind === 'keys') return await decryptionKey.keys.decrypt(message);
+  const { openpgp, passphrase: askPassphrase } = decryptionKey;
+  return await decryptionKey.key.expose(async (key) => {
     if (!(await openpgp.isLocked(key))) return await openpgp.decryptWithKeyFile(message, key);
-    const passphrase = await ask();
+    const passphrase = await askPassphrase();
     try {
       return await openpgp.decryptWithKeyFile(message, key, passphrase);
     } finally {
@@ -35,8 +35,8 @@ async function decryptWithChosenKey(message: Uint8Array, opener: ShareDecryption
 }
 
 /** Decrypts an issued share, of a cluster with one share or with several. The caller wipes its bytes. */
-export async function decryptIssuedShare(message: Uint8Array, opener: ShareDecryptionKey): Promise<Share> {
-  const text = await decryptWithChosenKey(message, opener);
+export async function decryptIssuedShare(message: Uint8Array, decryptionKey: ShareDecryptionKey): Promise<Share> {
+  const text = await decryptWithChosenKey(message, decryptionKey);
   try {
     return parseIssuedShare(text);
   } finally {

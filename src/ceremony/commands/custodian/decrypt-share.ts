@@ -29,10 +29,10 @@ export async function decryptShare(
   message: Uint8Array,
   stored?: ShareStoreEntry,
 ): Promise<Share> {
-  const opener = await resolveDecryptionKey(context, values);
-  const share = await decryptIssuedShare(message, opener).finally(() => {
-    if (opener.kind === 'file') opener.key.wipe();
-    if (opener.kind === 'keys') opener.keys.close();
+  const decryptionKey = await resolveDecryptionKey(context, values);
+  const share = await decryptIssuedShare(message, decryptionKey).finally(() => {
+    if (decryptionKey.kind === 'file') decryptionKey.key.wipe();
+    if (decryptionKey.kind === 'keys') decryptionKey.keys.close();
   });
   if (stored === undefined || stored.fingerprints.every((one) => matchesShareFingerprint(share, one))) return share;
   share.bytes.wipe();

@@ -155,13 +155,13 @@ async function storeVerifiedShare(
   fingerprint: Fingerprint,
 ): Promise<StoredCustodianShare | undefined> {
   const home = resolveCustodianHome(context.env);
-  const listed = findShareInRosters(await loadKnownRosters(context), share);
-  if (listed !== undefined) return saveShareListedInRoster(home, listed, message);
-  const known = stored ?? issued;
-  const cluster = known.cluster ?? values.cluster;
-  const generation = known.generation ?? parseShareGenerationOption(values.generation);
-  const holder = known.holder ?? values.holder ?? (await loadCustodianIdentity(home))?.name;
+  const rosterMatch = findShareInRosters(await loadKnownRosters(context), share);
+  if (rosterMatch !== undefined) return saveShareListedInRoster(home, rosterMatch, message);
+  const details = stored ?? issued;
+  const cluster = details.cluster ?? values.cluster;
+  const generation = details.generation ?? parseShareGenerationOption(values.generation);
+  const holder = details.holder ?? values.holder ?? (await loadCustodianIdentity(home))?.name;
   if (cluster === undefined || generation === undefined || holder === undefined) return undefined;
-  const ceremony = known.ceremony ?? values.ceremony;
+  const ceremony = details.ceremony ?? values.ceremony;
   return saveCustodianShare(home, { cluster, generation, holder, ceremony, x: share.x, fingerprint }, message);
 }

@@ -99,24 +99,24 @@ export const command = defineCommand({
     const claims = await Promise.all(
       args.map(async (file) => parseCustodianEnrollmentFile(await readTextFile(resolve(context.cwd, file)), file)),
     );
-    const place = resolve(context.cwd, merge);
-    const roster = await ignoreMissingFile(loadRoster(place));
+    const rosterPath = resolve(context.cwd, merge);
+    const roster = await ignoreMissingFile(loadRoster(rosterPath));
     const merged =
       roster === undefined
         ? createRosterFromEnrollments(claims, parseNewRosterOptions(values))
         : mergeEnrollmentsIntoRoster(roster, claims);
-    const inPlace = values.output !== undefined && resolve(context.cwd, values.output) === place;
+    const inPlace = values.output !== undefined && resolve(context.cwd, values.output) === rosterPath;
     // Replacing the roster is safe when `--output` names it too: claims arrive one by one, and merging only adds
     // entries.
-    if (inPlace && roster !== undefined) await replaceFile(place, renderRoster(merged));
+    if (inPlace && roster !== undefined) await replaceFile(rosterPath, renderRoster(merged));
     else await writeResult(context, values.output, merged, renderRoster(merged));
-    const next = inPlace
+    const nextStep = inPlace
       ? `Wrote ${merge}: review it.`
       : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
     context.output.say(
       `Shares in the custodian roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`,
     );
-    context.output.say(next);
+    context.output.say(nextStep);
     return undefined;
   },
 });
@@ -125,8 +125,8 @@ async function claimShare(
   context: CommandContext,
   values: Values,
 ): Promise<ReturnType<typeof createCustodianEnrollment>> {
-  const own = await openCustodianKeys(context, { ...values, quietsTerminal: false });
-  const { identity } = own;
+  const custodianKeys = await openCustodianKeys(context, { ...values, quietsTerminal: false });
+  const { identity } = custodianKeys;
   const { cluster, holder = identity?.name } = values;
   if (cluster === undefined || holder === undefined)
     throw new QuorateError('usage', 'enrolling a share needs --cluster NAME and --holder NAME');
@@ -134,7 +134,7 @@ async function claimShare(
   const isOwner = identity !== undefined && slugifyPersonName(identity.name) === slugifyPersonName(holder);
   const defaults = isOwner ? { pgp: identity.pgp, ssh: identity.ssh } : {};
   const keys = { ...defaults, ...(await readKeyFingerprints(context, values)) };
-  const text = await readShare(context, values, own);
+  const text = await readShare(context, values, custodianKeys);
   try {
     const share = parseShare(text, { single: values.single === true });
     try {
@@ -185,14 +185,14 @@ function parseNewRosterOptions(values: Values): {
   threshold: number;
   seal: Roster['seal'];
 } {
-  const whole = (text: string | undefined, option: string): number => {
+  const parseCount = (text: string | undefined, option: string): number => {
     if (text === undefined || !/^[1-9]\d{0,2}$/.test(text))
       throw new QuorateError('usage', `creating a custodian roster needs ${option}, a number from 1 to 255`);
     return Number(text);
   };
   return {
-    shares: whole(values.shares, '--shares N'),
-    threshold: whole(values.threshold, '--threshold T'),
+    shares: parseCount(values.shares, '--shares N'),
+    threshold: parseCount(values.threshold, '--threshold T'),
     seal: values.recovery === true ? 'recovery' : 'shamir',
   };
 }

@@ -100,10 +100,10 @@ export const command = defineCommand({
   },
 });
 
-async function readName({ prompts }: CommandContext, given: string | undefined): Promise<string> {
+async function readName({ prompts }: CommandContext, nameOption: string | undefined): Promise<string> {
   const check = (text: string): true | string => v.safeParse(personNameSchema, text.trim()).issues?.[0].message ?? true;
   const name =
-    given ??
+    nameOption ??
     (await prompts.text('Your name, as it will appear in ceremony scripts', { instead: '--name NAME', check }));
   const problem = check(name);
   if (problem === true) return v.parse(personNameSchema, name.trim());
@@ -147,8 +147,8 @@ async function protectWithAge(context: CommandContext, name: string, recipients:
   const { keys, keyFiles, identityFiles } = recipients;
   const key = await generateCustodianKey(name);
   try {
-    const named = keys.length + keyFiles.length > 0 ? { ...recipients, identityFiles: [] } : recipients;
-    const secretKey = await age.encrypt(key.secretKey, named, context.signal);
+    const encryptTo = keys.length + keyFiles.length > 0 ? { ...recipients, identityFiles: [] } : recipients;
+    const secretKey = await age.encrypt(key.secretKey, encryptTo, context.signal);
     if (identityFiles.length === 0) {
       context.output.warn(
         'Unlocking this key was not tested. Set QUORATE_AGE_IDENTITY to your identity file whenever you use the key.',

@@ -59,8 +59,8 @@ export async function loadShareInventory(context: CommandContext): Promise<Share
 export async function loadKnownRosters(context: CommandContext): Promise<readonly Roster[]> {
   const home = resolveCustodianHome(context.env);
   const clusters = new Set((await readCustodianShareStore(home)).entries.map(({ cluster }) => cluster));
-  const marks = await Promise.all([...clusters].map((cluster) => readLastCeremonyRoster(home, cluster)));
-  return [...(await loadReviewedRosters(context)), ...marks.flatMap((mark) => mark?.roster ?? [])];
+  const savedRosters = await Promise.all([...clusters].map((cluster) => readLastCeremonyRoster(home, cluster)));
+  return [...(await loadReviewedRosters(context)), ...savedRosters.flatMap((saved) => saved?.roster ?? [])];
 }
 
 /**
@@ -92,10 +92,10 @@ export interface RosterShareMatch {
 /** Finds a share in any generation of these rosters. */
 export function findShareInRosters(rosters: readonly Roster[], share: Share): RosterShareMatch | undefined {
   for (const roster of rosters) {
-    const found = identifyShare(roster, share);
-    if (found.kind === 'unknown') continue;
-    const { holder, x, fingerprint } = found.entry;
-    const { generation } = found.kind === 'old' ? found.entry : roster;
+    const match = identifyShare(roster, share);
+    if (match.kind === 'unknown') continue;
+    const { holder, x, fingerprint } = match.entry;
+    const { generation } = match.kind === 'old' ? match.entry : roster;
     return { roster, facts: { cluster: roster.cluster, generation, holder, x, fingerprint } };
   }
   return undefined;
@@ -103,10 +103,10 @@ export function findShareInRosters(rosters: readonly Roster[], share: Share): Ro
 
 export async function saveShareListedInRoster(
   home: string,
-  listed: RosterShareMatch,
+  rosterMatch: RosterShareMatch,
   message: Uint8Array,
 ): Promise<StoredCustodianShare> {
-  const stored = await saveCustodianShare(home, listed.facts, message);
-  await markStoredSharesListedInRoster(home, listed.roster);
+  const stored = await saveCustodianShare(home, rosterMatch.facts, message);
+  await markStoredSharesListedInRoster(home, rosterMatch.roster);
   return stored;
 }

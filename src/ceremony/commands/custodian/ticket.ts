@@ -75,24 +75,26 @@ export const command = defineCommand({
     const cluster = await context.cluster({ cluster: name });
     const peer = await requireActivePeer({ cluster, signal: context.signal });
     const operations = ['rotate-root-key', 'generate-root'] as const;
-    const open = await Promise.all(operations.map((one) => allowsUnauthenticatedAccess(peer, one, context.signal)));
-    if (open.every(Boolean)) {
+    const allowsUnauthenticated = await Promise.all(
+      operations.map((one) => allowsUnauthenticatedAccess(peer, one, context.signal)),
+    );
+    if (allowsUnauthenticated.every(Boolean)) {
       throw new QuorateError(
         'server-unsupported',
         'custodians need no tickets (Vault tokens): this server accepts shares without a token',
       );
     }
-    const issue = values.bind !== true && values.end !== true ? parseTicketRequest(values) : undefined;
+    const request = values.bind !== true && values.end !== true ? parseTicketRequest(values) : undefined;
     const home = cluster.config?.namespace ?? '';
     const { session } = await context.login(peer, cluster.auth);
-    const login: CustodianTokenIssuer = {
+    const issuer: CustodianTokenIssuer = {
       session,
       announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate custodian ticket', paths),
     };
     try {
-      if (issue !== undefined) await issueTicketFile(context, login, { ...issue, ceremony, home }, invitation);
-      else if (values.end === true) await revokeAllTickets(context, login, ceremony);
-      else await bindAllTickets(context, login, { ceremony, home }, invitation);
+      if (request !== undefined) await issueTicketFile(context, issuer, { ...request, ceremony, home }, invitation);
+      else if (values.end === true) await revokeAllTickets(context, issuer, ceremony);
+      else await bindAllTickets(context, issuer, { ceremony, home }, invitation);
     } finally {
       session.close();
     }
@@ -124,8 +126,8 @@ function parseTicketRequest(values: Values): TicketRequest {
       hint: "Set --cidr to the custodian's network, so that a stolen token cannot be used elsewhere.",
     });
   }
-  const bad = cidr.find((one) => !/^[0-9a-f.:]+\/\d{1,3}$/i.test(one));
-  if (bad !== undefined) throw new QuorateError('usage', '--cidr takes a network, such as 203.0.113.7/32');
+  const invalidCidr = cidr.find((one) => !/^[0-9a-f.:]+\/\d{1,3}$/i.test(one));
+  if (invalidCidr !== undefined) throw new QuorateError('usage', '--cidr takes a network, such as 203.0.113.7/32');
   if (!/^[1-9]\d{0,3}$/.test(minutes)) throw new QuorateError('usage', '--minutes takes a number of minutes');
   return { holder: normalisePersonName(holder), cidrs: cidr, ttl: Number(minutes) * 60, output };
 }
@@ -138,57 +140,61 @@ async function readCeremonyIdentity(path: string): Promise<{ readonly ceremony: 
 
 /** Returns a ceremony's newest invitation in a folder, or undefined if there is none yet. */
 async function findNewestInvitation(folder: string, ceremony: string): Promise<CeremonyInvitation | undefined> {
-  const found: { readonly at: number; readonly invitation: CeremonyInvitation }[] = [];
+  const invitations: { readonly at: number; readonly invitation: CeremonyInvitation }[] = [];
   for (const name of (await readdir(folder).catch(() => [])).filter((one) => one.endsWith('.invitation'))) {
     const path = join(folder, name);
     const invitation = parseCeremonyInvitation(await readTextFile(path));
-    if (invitation.ceremony === ceremony) found.push({ at: (await stat(path)).mtimeMs, invitation });
+    if (invitation.ceremony === ceremony) invitations.push({ at: (await stat(path)).mtimeMs, invitation });
   }
-  return found.sort((a, b) => b.at - a.at)[0]?.invitation;
+  return invitations.sort((a, b) => b.at - a.at)[0]?.invitation;
 }
 
 async function issueTicketFile(
   context: CommandContext,
-  login: CustodianTokenIssuer,
+  issuer: CustodianTokenIssuer,
   { holder, cidrs, ttl, output, ceremony, home }: TicketRequest & TicketScope,
   invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   const path = resolve(context.cwd, output);
   // Create the file first: a ticket that could not be saved would still be valid.
   await writeNewFileWithCallback(path, async (handle) => {
-    await writeCustodianTokenPolicy(login, ceremony, invitation, home);
+    await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
     const wrapTtl = Math.min(ttl, MAX_WRAP_TTL_MINUTES * 60);
-    const ticket = await issueWrappedCustodianToken(login, { ceremony, holder, cidrs, ttl, wrapTtl });
+    const ticket = await issueWrappedCustodianToken(issuer, { ceremony, holder, cidrs, ttl, wrapTtl });
     await handle.writeFile(renderWrappedCustodianToken(ticket));
   });
   const file = formatRelativePath(context.cwd, path);
   const role = buildCustodianTokenRoleName(ceremony, holder);
-  const bound = invitation?.step.id;
-  context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
+  const boundStep = invitation?.step.id;
+  context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: boundStep ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
-    bound === undefined
+    boundStep === undefined
       ? '        It grants no access until the ceremony sends its next invitation.'
-      : `        It is valid for the step ${bound}, and for later steps as they start.`,
+      : `        It is valid for the step ${boundStep}, and for later steps as they start.`,
     '        It can be unwrapped only once: send it only to this custodian.',
   ]);
 }
 
 async function bindAllTickets(
   context: CommandContext,
-  login: CustodianTokenIssuer,
+  issuer: CustodianTokenIssuer,
   { ceremony, home }: TicketScope,
   invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   if (invitation === undefined)
     throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
-  await writeCustodianTokenPolicy(login, ceremony, invitation, home);
+  await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
     `Custodian tickets of ${ceremony} can now submit shares in step ${invitation.step.id}.`,
   ]);
 }
 
-async function revokeAllTickets(context: CommandContext, login: CustodianTokenIssuer, ceremony: string): Promise<void> {
-  await deleteCustodianTokenPolicyAndRoles(login, ceremony).catch((error: unknown) => {
+async function revokeAllTickets(
+  context: CommandContext,
+  issuer: CustodianTokenIssuer,
+  ceremony: string,
+): Promise<void> {
+  await deleteCustodianTokenPolicyAndRoles(issuer, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     throw new QuorateError(
       'denied',

@@ -36,29 +36,31 @@ export const command = defineCommand({
     }
     const folder = resolve(cwd, directory);
     const cluster = await context.cluster(pickClusterOptions(values));
-    const held = context.heldLogin(cluster);
-    const place = await resolveCeremonyClusterOrNamespace(context, cluster, undefined, held.login);
-    const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...place, signal }, folder);
+    const cachedLogin = context.heldLogin(cluster);
+    const target = await resolveCeremonyClusterOrNamespace(context, cluster, undefined, cachedLogin.login);
+    const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...target, signal }, folder);
     // cron mails everything that a job writes to standard error.
     const saving = context.prompts.interactive ? output.progress(`saving a snapshot of ${cluster.name}`, save) : save();
-    const saved = await saving.finally(() => revokeCeremonyToken(context, held));
+    const saved = await saving.finally(() => revokeCeremonyToken(context, cachedLogin));
     const { path, manifest } = saved;
-    const warning = checkRoster(manifest, place.roster);
+    const warning = checkRoster(manifest, target.roster);
     // Do not prune after a warning: older snapshots may be the only ones whose shares are known.
-    const isPruned = values.keep !== undefined && warning === undefined;
-    const deleted = isPruned ? await pruneSnapshots(folder, saved, Number(values.keep)) : [];
-    const { roster, ...facts } = manifest;
+    const shouldPrune = values.keep !== undefined && warning === undefined;
+    const deleted = shouldPrune ? await pruneSnapshots(folder, saved, Number(values.keep)) : [];
+    const { roster, ...manifestFields } = manifest;
     const generation = warning === undefined ? (roster?.generation ?? null) : null;
-    output.result({ ...facts, file: path, manifest: `${path}${MANIFEST_SUFFIX}`, generation, deleted, warning }, () =>
-      formatTable([
-        ['saved', formatRelativePath(cwd, path)],
-        ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
-        [
-          'shares',
-          `${formatThresholdAndShareCount(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
-        ],
-        ...deleted.map((one) => ['deleted', formatRelativePath(cwd, one)]),
-      ]),
+    output.result(
+      { ...manifestFields, file: path, manifest: `${path}${MANIFEST_SUFFIX}`, generation, deleted, warning },
+      () =>
+        formatTable([
+          ['saved', formatRelativePath(cwd, path)],
+          ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
+          [
+            'shares',
+            `${formatThresholdAndShareCount(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
+          ],
+          ...deleted.map((one) => ['deleted', formatRelativePath(cwd, one)]),
+        ]),
     );
     if (warning === undefined) return EXIT.done;
     output.warn(warning);
@@ -67,10 +69,10 @@ export const command = defineCommand({
 });
 
 function checkRoster(manifest: SnapshotManifest, roster: Roster | undefined): string | undefined {
-  const kept = 'The snapshot is saved, and no older one was deleted.';
+  const savedNotice = 'The snapshot is saved, and no older one was deleted.';
   if (manifest['roster-in-doubt'] === true) {
-    return `The cluster's keys have changed, but the custodian roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;
+    return `The cluster's keys have changed, but the custodian roster has not. ${savedNotice} Copy the roster of the latest rotation or drill to this machine.`;
   }
   if (roster === undefined || manifest.roster !== undefined) return undefined;
-  return `The custodian roster does not describe this cluster's ${formatThresholdAndShareCount(manifest)} shares. ${kept} Copy the current roster to this machine.`;
+  return `The custodian roster does not describe this cluster's ${formatThresholdAndShareCount(manifest)} shares. ${savedNotice} Copy the current roster to this machine.`;
 }

@@ -30,48 +30,55 @@ export async function ensureSecretIdFile(
   file: string,
   { signal, onlyOne, renew = false }: SecretIdOptions,
 ): Promise<string> {
-  const call = { signal };
-  const there = await ignoreMissingFile(readSecretFile(file));
+  const requestOptions = { signal };
+  const existing = await ignoreMissingFile(readSecretFile(file));
   // The file is empty if the process was killed between creating and writing it.
-  if (there !== undefined && there.length > 0) {
-    if (!(await isSecretIdValid(session, role, there, call))) {
+  if (existing !== undefined && existing.length > 0) {
+    if (!(await isSecretIdValid(session, role, existing, requestOptions))) {
       if (!renew) throw staleSecretIdError(file);
-      await replaceFile(file, await generateSecretId(session, role, call));
+      await replaceFile(file, await generateSecretId(session, role, requestOptions));
     }
   } else {
     if (onlyOne) {
-      for (const accessor of await session.list(`${role}/secret-id`, call)) {
-        await session.write(`${role}/secret-id-accessor/destroy`, { secret_id_accessor: accessor }, call);
+      for (const accessor of await session.list(`${role}/secret-id`, requestOptions)) {
+        await session.write(`${role}/secret-id-accessor/destroy`, { secret_id_accessor: accessor }, requestOptions);
       }
     }
-    await (there === undefined ? writeNewFile : replaceFile)(file, await generateSecretId(session, role, call));
+    await (existing === undefined ? writeNewFile : replaceFile)(
+      file,
+      await generateSecretId(session, role, requestOptions),
+    );
   }
-  const named = await session.read(`${role}/role-id`, call);
-  const roleId = (named as { role_id?: unknown } | null)?.role_id;
+  const response = await session.read(`${role}/role-id`, requestOptions);
+  const roleId = (response as { role_id?: unknown } | null)?.role_id;
   if (typeof roleId !== 'string')
     throw new QuorateError('server-response', 'the server returned no role ID for the AppRole role');
   return roleId;
 }
 
-async function generateSecretId(session: PeerSession, role: string, call: VaultRequestOptions): Promise<string> {
-  const made = await session.write(`${role}/secret-id`, {}, call);
-  const id = (made as { secret_id?: unknown } | null)?.secret_id;
-  if (typeof id !== 'string')
+async function generateSecretId(
+  session: PeerSession,
+  role: string,
+  requestOptions: VaultRequestOptions,
+): Promise<string> {
+  const response = await session.write(`${role}/secret-id`, {}, requestOptions);
+  const secretId = (response as { secret_id?: unknown } | null)?.secret_id;
+  if (typeof secretId !== 'string')
     throw new QuorateError('server-response', 'the server returned no secret ID for the AppRole role');
-  return id;
+  return secretId;
 }
 
 async function isSecretIdValid(
   session: PeerSession,
   role: string,
-  there: Secret,
-  call: VaultRequestOptions,
+  secretId: Secret,
+  requestOptions: VaultRequestOptions,
 ): Promise<boolean> {
   try {
-    const looked = await session.request('POST', `${role}/secret-id/lookup`, { secret_id: there }, call);
-    return looked.status === 200;
+    const response = await session.request('POST', `${role}/secret-id/lookup`, { secret_id: secretId }, requestOptions);
+    return response.status === 200;
   } finally {
-    there.wipe();
+    secretId.wipe();
   }
 }
 

@@ -43,12 +43,12 @@ export const ROLE_ID_FILE = 'ceremony-login.role-id';
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
 export async function buildCeremonyAuthSettings(
-  login: CeremonyAuthConfig,
+  authConfig: CeremonyAuthConfig,
   folder: string,
   secretIdFile: string,
 ): Promise<AuthSettings> {
-  const { method, mount } = login;
-  if (method === 'userpass') return { method, mount, username: login.username };
+  const { method, mount } = authConfig;
+  if (method === 'userpass') return { method, mount, username: authConfig.username };
   const roleId = (await readTextFile(join(folder, ROLE_ID_FILE))).trim();
   return { method, mount, 'role-id': roleId, 'secret-id-file': secretIdFile };
 }

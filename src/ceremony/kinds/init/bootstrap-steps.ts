@@ -27,33 +27,33 @@ const ROOT_TOKENS_CHECK = 'root-tokens';
 /** Applies the reviewed writes and creates the ceremony credentials. */
 export function configureNewClusterStep(
   script: InitScript,
-  root: RootTokenSession,
-  known: UserpassPasswordCache,
+  rootToken: RootTokenSession,
+  passwordCache: UserpassPasswordCache,
 ): CeremonyStep {
   const count = script['first-writes'].length;
-  const login = script['ceremony-login'];
+  const authConfig = script['ceremony-login'];
   const ticketWrites = buildCustodianTokenRoleRequests(script);
-  const tickets =
+  const ticketSummary =
     ticketWrites.length === 0
       ? ''
       : `, the custodians' token role and policy ${CUSTODIAN_TOKEN_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
   return {
     id: 'writes',
-    title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
+    title: `apply ${count} reviewed writes${ticketSummary}${authConfig === undefined ? '' : `, and create the ceremony's ${authConfig.method} credentials`}`,
     who: 'administrator',
     // Each write is first compared with the server, so repeating this step is safe.
-    done: (run) => root.finished(run),
+    done: (run) => rootToken.finished(run),
     async run(run) {
-      const session = await root.session(run);
+      const session = await rootToken.session(run);
       await applyCeremonyScriptApiWrites(run, session, [...script['first-writes'], ...ticketWrites]);
-      if (login !== undefined)
-        await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, login), known);
+      if (authConfig !== undefined)
+        await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, authConfig), passwordCache);
     },
   };
 }
 
 /** Verifies that the server lists an audit device and can compute a hash with it. */
-export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession): CeremonyStep {
+export function verifyAuditDeviceStep(script: InitScript, rootToken: RootTokenSession): CeremonyStep {
   return {
     id: 'audit',
     title:
@@ -61,21 +61,24 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
         ? 'verify that an audit device works'
         : 'check audit devices (not required by this ceremony script)',
     who: 'administrator',
-    done: (run) => root.finished(run),
+    done: (run) => rootToken.finished(run),
     async run(run) {
-      const session = await root.session(run);
+      const session = await rootToken.session(run);
       const { hashes, missing } = await fetchAuditHashes(session, 'quorate', { signal: run.signal });
-      const fault = missing === 'no audit device' ? 'the server has no audit device' : 'an audit device does not work';
+      const problem =
+        missing === 'no audit device' ? 'the server has no audit device' : 'an audit device does not work';
       const ok = missing === undefined || script.audit === 'none';
       await run.record({
         event: 'check',
         code: 'audit',
         ok,
         finding:
-          missing === 'no audit device' ? fault : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
+          missing === 'no audit device'
+            ? problem
+            : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
       });
       if (ok) return;
-      throw new QuorateError('preflight-failed', fault, {
+      throw new QuorateError('preflight-failed', problem, {
         hint:
           'OpenBao: add the same audit stanza on every peer, and reload each (kill -HUP). HashiCorp Vault: run ' +
           'vault audit enable, with the root token that gpg decrypts from issued/root-token.pgp. Then resume.',
@@ -87,17 +90,17 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
 /** Verifies break-glass access: the non-root ceremony credentials can start a rotation and a root generation. */
 export function verifyBreakGlassStep(
   script: InitScript,
-  root: RootTokenSession,
-  known: UserpassPasswordCache,
+  rootToken: RootTokenSession,
+  passwordCache: UserpassPasswordCache,
 ): CeremonyStep {
   return {
     id: 'way-back',
     title: 'verify that the ceremony credentials can start and cancel a key rotation and a root token generation',
     who: 'administrator',
-    done: (run) => root.finished(run),
+    done: (run) => rootToken.finished(run),
     async run(run) {
-      const login = script['ceremony-login'];
-      if (login === undefined) {
+      const authConfig = script['ceremony-login'];
+      if (authConfig === undefined) {
         throw new QuorateError(
           'no-way-back',
           'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the root token was not revoked',
@@ -108,7 +111,7 @@ export function verifyBreakGlassStep(
           },
         );
       }
-      const session = await logInWithCeremonyCredentials(run, login, known);
+      const session = await logInWithCeremonyCredentials(run, authConfig, passwordCache);
       try {
         const { recoverySeal } = await session.peer.sealStatus({ signal: run.signal });
         await verifyBreakGlassAccess(run, session, recoverySeal);
@@ -123,8 +126,8 @@ export function verifyBreakGlassStep(
 /** Revokes the root token and verifies the revocation. */
 export function revokeRootTokenStep(
   script: InitScript,
-  root: RootTokenSession,
-  known: UserpassPasswordCache,
+  rootToken: RootTokenSession,
+  passwordCache: UserpassPasswordCache,
 ): CeremonyStep {
   return {
     id: 'revoke',
@@ -132,21 +135,21 @@ export function revokeRootTokenStep(
     who: 'administrator',
     done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
     async run(run) {
-      if (!isRootTokenRevoked(run)) await revokeInitialRootToken(run, root);
-      const login = script['ceremony-login'];
-      if (login !== undefined) await assertNoRootTokensRemain(run, login, known);
+      if (!isRootTokenRevoked(run)) await revokeInitialRootToken(run, rootToken);
+      const authConfig = script['ceremony-login'];
+      if (authConfig !== undefined) await assertNoRootTokensRemain(run, authConfig, passwordCache);
     },
   };
 }
 
-async function revokeInitialRootToken(run: CeremonyContext, root: RootTokenSession): Promise<void> {
+async function revokeInitialRootToken(run: CeremonyContext, rootToken: RootTokenSession): Promise<void> {
   if (!isBreakGlassVerified(run.events)) {
     throw new QuorateError(
       'no-way-back',
       'the root token was not revoked, because break-glass access without it has not been verified',
     );
   }
-  if (await root.gone(run)) {
+  if (await rootToken.gone(run)) {
     await run.record({
       event: 'token.revoked',
       accessor: 'unknown',
@@ -154,41 +157,41 @@ async function revokeInitialRootToken(run: CeremonyContext, root: RootTokenSessi
     });
     return;
   }
-  const session = await root.session(run);
-  const { accessor } = root;
+  const session = await rootToken.session(run);
+  const { accessor } = rootToken;
   await recordAuditHmacs(run, { accessor }, () => session.at(session.peer));
   await revokeTokenAndVerify(run, session, accessor);
-  root.close();
+  rootToken.close();
 }
 
 /** Checks for other root tokens, which stay valid after this ceremony's root token is revoked. */
 async function assertNoRootTokensRemain(
   run: CeremonyContext,
-  login: CeremonyAuthConfig,
-  known: UserpassPasswordCache,
+  authConfig: CeremonyAuthConfig,
+  passwordCache: UserpassPasswordCache,
 ): Promise<void> {
-  const session = await logInWithCeremonyCredentials(run, login, known);
+  const session = await logInWithCeremonyCredentials(run, authConfig, passwordCache);
   try {
-    const roots = await countRootTokens(session);
+    const rootTokenCount = await countRootTokens(session);
     await run.record({
       event: 'check',
       code: ROOT_TOKENS_CHECK,
-      ok: roots === 0,
+      ok: rootTokenCount === 0,
       finding:
-        roots === undefined
+        rootTokenCount === undefined
           ? 'root tokens were not counted: the ceremony token is not permitted to list accessors'
-          : `${roots} root tokens remain`,
-      facts: { left: roots ?? null },
+          : `${rootTokenCount} root tokens remain`,
+      facts: { left: rootTokenCount ?? null },
     });
-    if (roots !== undefined && roots > 0) {
-      throw new QuorateError('server-error', `${roots} other root tokens are still valid`, {
+    if (rootTokenCount !== undefined && rootTokenCount > 0) {
+      throw new QuorateError('server-error', `${rootTokenCount} other root tokens are still valid`, {
         hint: 'Find them with LIST auth/token/accessors, revoke them by accessor, and resume the ceremony.',
       });
     }
   } finally {
     await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
     session.close();
-    known.forget();
+    passwordCache.forget();
   }
 }
 

@@ -44,17 +44,17 @@ export class UserpassPasswordCache {
  */
 export async function createCeremonyCredentials(
   run: CeremonyContext,
-  root: PeerSession,
-  login: CeremonyAuthConfig,
-  known: UserpassPasswordCache,
+  rootSession: PeerSession,
+  authConfig: CeremonyAuthConfig,
+  passwordCache: UserpassPasswordCache,
 ): Promise<void> {
   try {
-    if (login.method === 'approle') await createAppRole(run, root, login);
-    else await createUser(run, root, login, known);
+    if (authConfig.method === 'approle') await createAppRole(run, rootSession, authConfig);
+    else await createUser(run, rootSession, authConfig, passwordCache);
   } catch (error) {
     if (!isQuorateError(error, 'server-error')) throw error;
     throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
-      hint: `Check that the \`first-writes\` list in the ceremony script enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
+      hint: `Check that the \`first-writes\` list in the ceremony script enables ${authConfig.method} at auth/${authConfig.mount}. If not, enable it with the root token, and resume.`,
     });
   }
 }
@@ -65,16 +65,16 @@ export async function createCeremonyCredentials(
  */
 export async function logInWithCeremonyCredentials(
   run: CeremonyContext,
-  login: CeremonyAuthConfig,
-  known: UserpassPasswordCache,
+  authConfig: CeremonyAuthConfig,
+  passwordCache: UserpassPasswordCache,
 ): Promise<PeerSession> {
-  const isTyped = login.method === 'userpass' && !known.isKnown();
+  const promptsForPassword = authConfig.method === 'userpass' && !passwordCache.isKnown();
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await loginOnce(run, login, known);
+      return await loginOnce(run, authConfig, passwordCache);
     } catch (error) {
       // A rejected login clears the cached password, so the next attempt prompts again.
-      const isMistyped = isTyped && !known.isKnown() && isQuorateError(error, 'no-way-back');
+      const isMistyped = promptsForPassword && !passwordCache.isKnown() && isQuorateError(error, 'no-way-back');
       if (!isMistyped || attempt === MAX_PASSWORD_ATTEMPTS) throw error;
       run.people.say(`  ${error.message}`);
     }
@@ -83,21 +83,27 @@ export async function logInWithCeremonyCredentials(
 
 async function loginOnce(
   run: CeremonyContext,
-  login: CeremonyAuthConfig,
-  known: UserpassPasswordCache,
+  authConfig: CeremonyAuthConfig,
+  passwordCache: UserpassPasswordCache,
 ): Promise<PeerSession> {
   const peer = await requireActivePeer(run);
-  const { path, body, secrets } = await buildLoginRequest(run, login, known);
+  const { path, body, secrets } = await buildLoginRequest(run, authConfig, passwordCache);
   try {
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
-      known.forget();
+      passwordCache.forget();
       return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
         hint: 'Check that the `first-writes` list in the ceremony script enables the auth method. The root token was not revoked.',
       });
     });
     const root = policies.includes('root');
     try {
-      await run.record({ event: 'login', method: login.method, mount: login.mount, policies: [...policies], root });
+      await run.record({
+        event: 'login',
+        method: authConfig.method,
+        mount: authConfig.mount,
+        policies: [...policies],
+        root,
+      });
       if (root)
         throw new QuorateError(
           'no-way-back',
@@ -116,37 +122,39 @@ async function loginOnce(
 
 async function createAppRole(
   run: CeremonyContext,
-  root: PeerSession,
-  login: CeremonyAuthConfig & { method: 'approle' },
+  rootSession: PeerSession,
+  authConfig: CeremonyAuthConfig & { method: 'approle' },
 ): Promise<void> {
-  const role = `auth/${login.mount}/role/${login.role}`;
-  await applyCeremonyScriptApiWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
-  const file = resolve(run.scriptFolder, login['secret-id-file']);
-  const roleId = await ensureSecretIdFile(root, role, file, { signal: run.signal, onlyOne: true });
+  const role = `auth/${authConfig.mount}/role/${authConfig.role}`;
+  await applyCeremonyScriptApiWrites(run, rootSession, [
+    { path: role, data: buildAppRoleSettings(authConfig.policies) },
+  ]);
+  const file = resolve(run.scriptFolder, authConfig['secret-id-file']);
+  const roleId = await ensureSecretIdFile(rootSession, role, file, { signal: run.signal, onlyOne: true });
   await replaceFile(join(run.folder, ROLE_ID_FILE), `${roleId}\n`);
 }
 
 async function createUser(
   run: CeremonyContext,
-  root: PeerSession,
-  login: CeremonyAuthConfig & { method: 'userpass' },
-  known: UserpassPasswordCache,
+  rootSession: PeerSession,
+  authConfig: CeremonyAuthConfig & { method: 'userpass' },
+  passwordCache: UserpassPasswordCache,
 ): Promise<void> {
-  const path = `auth/${login.mount}/users/${login.username}`;
-  const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
+  const path = `auth/${authConfig.mount}/users/${authConfig.username}`;
+  const password = await run.people.newPassword(`New password of the ceremony user ${authConfig.username}`);
   try {
-    await root.write(
+    await rootSession.write(
       path,
-      { password, token_policies: login.policies, token_ttl: CEREMONY_TOKEN_TTL },
+      { password, token_policies: authConfig.policies, token_ttl: CEREMONY_TOKEN_TTL },
       { signal: run.signal },
     );
-    known.learn(password);
+    passwordCache.learn(password);
   } finally {
     password.wipe();
   }
   await run.record({
     event: 'write',
-    peer: root.peer.name,
+    peer: rootSession.peer.name,
     request: `POST ${path}`,
     fields: ['password', 'token_policies', 'token_ttl'],
     status: 200,
@@ -161,16 +169,16 @@ interface LoginRequest {
 
 async function buildLoginRequest(
   run: CeremonyContext,
-  login: CeremonyAuthConfig,
-  known: UserpassPasswordCache,
+  authConfig: CeremonyAuthConfig,
+  passwordCache: UserpassPasswordCache,
 ): Promise<LoginRequest> {
-  if (login.method === 'userpass') {
-    const password = await known.get(run, login.username);
-    const path = writePath('userpassLogin', { mount_point: login.mount, username: login.username });
+  if (authConfig.method === 'userpass') {
+    const password = await passwordCache.get(run, authConfig.username);
+    const path = writePath('userpassLogin', { mount_point: authConfig.mount, username: authConfig.username });
     return { path, body: { password }, secrets: [password] };
   }
-  const secretId = await readSecretFile(resolve(run.scriptFolder, login['secret-id-file']), { form: 'word' });
+  const secretId = await readSecretFile(resolve(run.scriptFolder, authConfig['secret-id-file']), { form: 'word' });
   const roleId = (await readTextFile(join(run.folder, ROLE_ID_FILE))).trim();
-  const path = writePath('approleLogin', { mount_point: login.mount });
+  const path = writePath('approleLogin', { mount_point: authConfig.mount });
   return { path, body: { role_id: roleId, secret_id: secretId }, secrets: [secretId] };
 }

@@ -47,17 +47,21 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner):
     async done(run) {
       const peer = firstPeer(run);
       const { initialised } = await peer.sealStatus({ signal: run.signal });
-      const reply = await ignoreMissingFile(readFileWithLimit(join(run.folder, REPLY_FILE)));
-      if (!initialised && (reply === undefined || reply.length === 0)) return false;
-      if (reply === undefined || reply.length === 0) throw responseLostError(peer);
+      const savedResponse = await ignoreMissingFile(readFileWithLimit(join(run.folder, REPLY_FILE)));
+      if (!initialised && (savedResponse === undefined || savedResponse.length === 0)) return false;
+      if (savedResponse === undefined || savedResponse.length === 0) throw responseLostError(peer);
       if (!initialised) {
-        const what =
+        const problem =
           peer.namespace === '' ? `${peer.name} is not initialised` : `there is no namespace ${peer.namespace}`;
-        throw new QuorateError('ceremony-interrupted', `${what}, but this ceremony has already issued shares for it`, {
-          hint: 'The storage has been wiped since then. Start a new ceremony in a new folder.',
-        });
+        throw new QuorateError(
+          'ceremony-interrupted',
+          `${problem}, but this ceremony has already issued shares for it`,
+          {
+            hint: 'The storage has been wiped since then. Start a new ceremony in a new folder.',
+          },
+        );
       }
-      await issueFiles(run, script, parseReply(reply));
+      await issueFiles(run, script, parseReply(savedResponse));
       return true;
     },
 
@@ -73,33 +77,33 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner):
               ? { rootTokenPgpKey: requirePgpKey(keys, ROOT_TOKEN_HOLDER_NAME).binaryBase64 }
               : {}),
           };
-      const sink = await createNewFile(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
+      const responseFile = await createNewFile(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
         // An earlier attempt left the file empty; `done` has confirmed that the peer is not initialised.
         if (isQuorateError(error, 'file-exists')) return reopenEmpty(join(run.folder, REPLY_FILE));
         throw error;
       });
-      let reply: InitResponse;
+      let response: InitResponse;
       try {
         const request = { shares: script.shares, threshold: script.threshold, ...encryption, recovery };
-        reply = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
-        await reply.raw.expose((bytes) => sink.writeFile(bytes));
-        await sink.sync();
+        response = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
+        await response.raw.expose((bytes) => responseFile.writeFile(bytes));
+        await responseFile.sync();
       } catch (error) {
         throw await diagnoseFailedInit(peer, error);
       } finally {
-        await sink.close();
+        await responseFile.close();
       }
       await run.record({
         event: 'request',
         peer: peer.name,
         request: `PUT ${peer.initPath}`,
         expected: { status: 200, shares: script.shares },
-        actual: { status: 200, shares: reply.shares.length },
+        actual: { status: 200, shares: response.shares.length },
       });
       try {
-        await issueFiles(run, script, { shares: reply.shares.map(asText), rootToken: asText(reply.rootToken) });
+        await issueFiles(run, script, { shares: response.shares.map(asText), rootToken: asText(response.rootToken) });
       } finally {
-        for (const secret of [reply.raw, reply.rootToken, ...reply.shares]) secret.wipe();
+        for (const secret of [response.raw, response.rootToken, ...response.shares]) secret.wipe();
       }
     },
   };
@@ -109,39 +113,41 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner):
 async function issueFiles(
   run: CeremonyContext,
   script: InitScript,
-  reply: { shares: readonly string[]; rootToken: string },
+  response: { shares: readonly string[]; rootToken: string },
 ): Promise<void> {
-  if (reply.shares.length !== script.shares) {
+  if (response.shares.length !== script.shares) {
     throw new QuorateError(
       'server-response',
-      `requested ${script.shares} shares, but the server returned ${reply.shares.length}`,
+      `requested ${script.shares} shares, but the server returned ${response.shares.length}`,
       {
         hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${formatStartOverHint(run.cluster.namespace)}`,
       },
     );
   }
-  const plain = script['insecure-plain-shares'];
+  const isPlaintext = script['insecure-plain-shares'];
   const files = [
     ...script.custodians.map(({ name, pgp }, index) => ({
       who: name,
       pgp: pgp?.fingerprint,
       file: getIssuedSharePath(script, name),
-      text: reply.shares[index] ?? '',
+      text: response.shares[index] ?? '',
     })),
     {
       who: ROOT_TOKEN_HOLDER_NAME,
       pgp: script['root-token']?.pgp.fingerprint,
       file: rootTokenFile(script),
-      text: reply.rootToken,
+      text: response.rootToken,
     },
     // A namespace has no root token.
   ].filter(({ text }) => text !== '');
   const issued = files.map(({ text, ...one }) => ({
     ...one,
-    content: plain ? new TextEncoder().encode(text) : decodeEncryptedShare(text, one.who, SHARES_COMPROMISED_HINT),
+    content: isPlaintext
+      ? new TextEncoder().encode(text)
+      : decodeEncryptedShare(text, one.who, SHARES_COMPROMISED_HINT),
   }));
   await writeIssuedShareFiles(run, issued);
-  if (!plain || run.events.some(({ event }) => event === 'exception')) return;
+  if (!isPlaintext || run.events.some(({ event }) => event === 'exception')) return;
   await run.record({
     event: 'exception',
     expected: 'the server encrypts the shares and root token to their holders',
@@ -155,13 +161,16 @@ function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: 
   try {
     const body = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
     // For a namespace, the shares are hex-encoded and nested under `data`.
-    const { key_shares: inner } = (body['data'] ?? {}) as { key_shares?: unknown };
-    if (Array.isArray(inner)) {
-      return { shares: inner.map((hex) => Buffer.from(String(hex), 'hex').toString('base64')), rootToken: '' };
+    const { key_shares: namespaceShares } = (body['data'] ?? {}) as { key_shares?: unknown };
+    if (Array.isArray(namespaceShares)) {
+      return {
+        shares: namespaceShares.map((hex) => Buffer.from(String(hex), 'hex').toString('base64')),
+        rootToken: '',
+      };
     }
-    const recovery = body['recovery_keys_base64'];
-    const unseal = body['keys_base64'];
-    const shares = Array.isArray(recovery) && recovery.length > 0 ? recovery : unseal;
+    const recoveryKeys = body['recovery_keys_base64'];
+    const unsealKeys = body['keys_base64'];
+    const shares = Array.isArray(recoveryKeys) && recoveryKeys.length > 0 ? recoveryKeys : unsealKeys;
     const rootToken = body['root_token'];
     if (!Array.isArray(shares) || typeof rootToken !== 'string') throw new Error();
     return { shares: shares.map(String), rootToken };
@@ -188,23 +197,23 @@ function formatStartOverHint(namespace = ''): string {
   );
 }
 
-function responseLostError({ name, namespace }: Peer, why = ''): QuorateError {
-  const what = namespace === '' ? `${name} may have been initialised` : `the namespace ${namespace} exists`;
+function responseLostError({ name, namespace }: Peer, reason = ''): QuorateError {
+  const problem = namespace === '' ? `${name} may have been initialised` : `the namespace ${namespace} exists`;
   return new QuorateError(
     'init-reply-lost',
-    `${what}, but the response with the shares was not received${why === '' ? '' : ` (${why})`}`,
+    `${problem}, but the response with the shares was not received${reason === '' ? '' : ` (${reason})`}`,
     { hint: formatStartOverHint(namespace) },
   );
 }
 
 /** Polls briefly for the init to show: a namespace reaches a standby late, and the request may still be in flight. */
 function waitUntilInitialised(peer: Peer): Promise<boolean | undefined> {
-  const look = (): Promise<boolean | undefined> =>
+  const fetchInitialised = (): Promise<boolean | undefined> =>
     peer.sealStatus().then(
       (status) => status.initialised,
       () => undefined,
     );
-  return pollUntil(look, (initialised) => initialised === true, {
+  return pollUntil(fetchInitialised, (initialised) => initialised === true, {
     timeoutMs: INIT_VISIBLE_TIMEOUT_MS,
     intervalMs: POLL_INTERVAL_MS,
   });
@@ -216,15 +225,15 @@ function waitUntilInitialised(peer: Peer): Promise<boolean | undefined> {
  */
 async function diagnoseFailedInit(peer: Peer, error: unknown): Promise<unknown> {
   if (!isQuorateError(error) || (error.code !== 'init-reply-lost' && error.code !== 'server-error')) return error;
-  const lost = error.code === 'init-reply-lost';
+  const isResponseLost = error.code === 'init-reply-lost';
   const initialised = await waitUntilInitialised(peer);
-  if (lost && initialised === false) {
-    const what = peer.namespace === '' ? peer.name : peer.namespace;
-    return new QuorateError('init-reply-lost', `the init of ${what} was interrupted, and it is not initialised`, {
+  if (isResponseLost && initialised === false) {
+    const target = peer.namespace === '' ? peer.name : peer.namespace;
+    return new QuorateError('init-reply-lost', `the init of ${target} was interrupted, and it is not initialised`, {
       hint: "Resume the ceremony: it checks the peer's state before retrying.",
     });
   }
-  if (lost) return responseLostError(peer, error.message);
+  if (isResponseLost) return responseLostError(peer, error.message);
   if (initialised !== true) return error;
   return new QuorateError('init-reply-lost', `${error.message}. Despite this error, it is now initialised`, {
     hint: `Fix this error first. ${formatStartOverHint(peer.namespace)}`,

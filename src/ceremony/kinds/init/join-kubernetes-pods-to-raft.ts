@@ -28,12 +28,12 @@ export async function joinUninitialisedPodsToRaft(
   if (run.cluster.namespace !== undefined || peers.every(({ settings }) => settings.pod === undefined)) {
     return { isComplete: true, failures: [] };
   }
-  const surveys = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
-  const pending = surveys.filter(({ peer, seal }) => peers.includes(peer) && seal?.initialised !== true);
-  const [active, rival] = surveys.filter(({ state }) => state === 'active');
+  const statuses = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
+  const pending = statuses.filter(({ peer, seal }) => peers.includes(peer) && seal?.initialised !== true);
+  const [active, secondActive] = statuses.filter(({ state }) => state === 'active');
   const expectedId = run.roster?.['cluster-id'];
   const isForeign = expectedId !== undefined && active?.seal?.clusterId !== expectedId;
-  if (active === undefined || rival !== undefined || isForeign)
+  if (active === undefined || secondActive !== undefined || isForeign)
     return { isComplete: pending.length === 0, failures: [] };
   const failures: QuorateError[] = [];
   const empty = pending.filter(({ state }) => state === 'uninitialised');

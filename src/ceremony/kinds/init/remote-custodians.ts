@@ -14,9 +14,9 @@ export function buildCustodianTokenRoleRequests(script: InitScript): readonly Ap
     : [];
 }
 
-export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuthConfig): CeremonyAuthConfig {
-  if (script['remote-custodians'] !== true) return login;
-  return { ...login, policies: [...new Set([...login.policies, REMOTE_CEREMONY_POLICY])] };
+export function addRemoteCustodianPolicy(script: InitScript, authConfig: CeremonyAuthConfig): CeremonyAuthConfig {
+  if (script['remote-custodians'] !== true) return authConfig;
+  return { ...authConfig, policies: [...new Set([...authConfig.policies, REMOTE_CEREMONY_POLICY])] };
 }
 
 export function validateRemoteCustodians(script: InitScript): readonly string[] {

@@ -16,7 +16,7 @@ export class RootTokenSession {
   readonly #script: InitScript;
   #session: PeerSession | undefined;
   #accessor = '';
-  #gone = false;
+  #isRevoked = false;
 
   constructor(script: InitScript) {
     this.#script = script;
@@ -33,18 +33,18 @@ export class RootTokenSession {
    */
   async session(run: CeremonyContext): Promise<PeerSession> {
     if (this.#session !== undefined) return this.#session;
-    if (this.#gone) throw new QuorateError('denied', 'the root token has already been revoked');
+    if (this.#isRevoked) throw new QuorateError('denied', 'the root token has already been revoked');
     const peer = await requireActivePeer(run);
     const message = await readRootToken(this.#script, run);
     const token = await run.people.decrypt('the root token', message, this.#script['root-token']?.pgp.fingerprint);
     try {
       const session = peer.session(token);
-      const look = await session.read(readPath('tokenLookupSelf'), { signal: run.signal });
-      this.#accessor = parseTokenLookup(peer.name, look).accessor;
+      const lookup = await session.read(readPath('tokenLookupSelf'), { signal: run.signal });
+      this.#accessor = parseTokenLookup(peer.name, lookup).accessor;
       this.#session = session;
       return session;
     } catch (error) {
-      if (isQuorateError(error, 'denied')) this.#gone = true;
+      if (isQuorateError(error, 'denied')) this.#isRevoked = true;
       throw error;
     } finally {
       token.wipe();
@@ -53,7 +53,7 @@ export class RootTokenSession {
 
   /** Reports whether the token has been revoked. */
   async gone(run: CeremonyContext): Promise<boolean> {
-    if (this.#gone) return true;
+    if (this.#isRevoked) return true;
     if (run.events.some((event) => event.event === 'token.revoked')) return true;
     try {
       await this.session(run);
@@ -86,6 +86,6 @@ export class RootTokenSession {
   close(): void {
     this.#session?.close();
     this.#session = undefined;
-    this.#gone = true;
+    this.#isRevoked = true;
   }
 }

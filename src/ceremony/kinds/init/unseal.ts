@@ -24,8 +24,8 @@ export function unsealNewClusterStep(script: InitScript): CeremonyStep {
         : `${script.threshold} custodians unseal the namespace on the active node; the standbys follow`,
     who: 'custodians',
     async done(run) {
-      const surveys = await fetchClusterStatus(run);
-      if (!surveys.every(isPeerUnsealed)) return false;
+      const statuses = await fetchClusterStatus(run);
+      if (!statuses.every(isPeerUnsealed)) return false;
       // Unsealed is not enough: a ceremony that stopped on mismatched cluster IDs must stop again.
       await assertSameClusterId(run, run.cluster.peers);
       return true;
@@ -39,15 +39,15 @@ export function unsealNewClusterStep(script: InitScript): CeremonyStep {
 }
 
 async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void> {
-  const surveys = await fetchClusterStatus(run);
-  const [first] = surveys;
+  const statuses = await fetchClusterStatus(run);
+  const [first] = statuses;
   if (first?.seal !== undefined && first.seal.type !== 'shamir') {
     await waitForAutoUnseal(run);
     return;
   }
-  assertShareCountsMatch(script, surveys);
-  const { sealed } = await selectPeersToUnseal(run, surveys, { joining: true });
-  const left = await unsealPeers(
+  assertShareCountsMatch(script, statuses);
+  const { sealed } = await selectPeersToUnseal(run, statuses, { joining: true });
+  const failures = await unsealPeers(
     script['insecure-plain-shares'] ? withPlainShares(run, script) : withIssuedShares(run, script),
     sealed,
     { set: { name: 'the shares', roster: buildInitialRoster(script, run, false) }, hold: true },
@@ -55,9 +55,9 @@ async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void
     if (isQuorateError(error, 'shares-wrong')) await assertNoSeparateInit(run);
     throw error;
   });
-  if (left.length > 0) await assertNoSeparateInit(run);
-  const behind = left.length > 0 ? left : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
-  if (behind.length > 0) throw stillSealedError(behind);
+  if (failures.length > 0) await assertNoSeparateInit(run);
+  const remaining = failures.length > 0 ? failures : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
+  if (remaining.length > 0) throw stillSealedError(remaining);
 }
 
 /** Throws if a pod is not unsealed, so that a pod that restarted after the preflight is not silently skipped. */
@@ -67,9 +67,9 @@ async function assertPodsUnsealed(run: CeremonyContext): Promise<void> {
     run.cluster.peers.every(({ settings }) => settings.pod === undefined)
   )
     return;
-  const closed = (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
-  if (closed.length > 0)
-    throw stillSealedError(closed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
+  const notUnsealed = (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
+  if (notUnsealed.length > 0)
+    throw stillSealedError(notUnsealed.map((one) => ({ peer: one.peer.name, why: describePeerState(one) })));
 }
 
 /** Returns a context whose share prompts name the custodians and their issued files in the record folder. */
@@ -99,16 +99,16 @@ function withPlainShares(run: CeremonyContext, script: InitScript): CeremonyCont
  * Throws if a sealed peer reports a different share count or threshold. Such a peer belongs to another cluster and must
  * not receive these shares.
  */
-function assertShareCountsMatch(script: InitScript, surveys: readonly PeerStatus[]): void {
-  const other = surveys.filter(
+function assertShareCountsMatch(script: InitScript, statuses: readonly PeerStatus[]): void {
+  const mismatched = statuses.filter(
     ({ state, seal }) => state === 'sealed' && (seal?.shares !== script.shares || seal.threshold !== script.threshold),
   );
-  if (other.length === 0) return;
-  const names = other.map(({ peer }) => peer.name).join(', ');
-  const numbers = `${script.threshold} of ${script.shares}`;
+  if (mismatched.length === 0) return;
+  const names = mismatched.map(({ peer }) => peer.name).join(', ');
+  const issuedCounts = `${script.threshold} of ${script.shares}`;
   throw new QuorateError(
     'cluster-mismatch',
-    `${names} expects a different number of shares: this ceremony issued ${numbers}`,
+    `${names} expects a different number of shares: this ceremony issued ${issuedCounts}`,
     { hint: formatSeparateInitHint(names) },
   );
 }
@@ -121,15 +121,15 @@ function formatSeparateInitHint(names: string): string {
  * Throws if the new shares unsealed the first peer but were rejected by another: that peer was initialised separately.
  */
 async function assertNoSeparateInit(run: CeremonyContext): Promise<void> {
-  const surveys = await fetchClusterStatus(run);
-  const [first] = surveys;
+  const statuses = await fetchClusterStatus(run);
+  const [first] = statuses;
   if (first === undefined || !isPeerUnsealed(first)) return;
-  const wrong = new Set(
+  const rejectingPeers = new Set(
     run.events.flatMap((one) => (one.event === 'share.refused' && one.reason === 'shares-wrong' ? [one.peer] : [])),
   );
-  const apart = surveys.filter(({ peer, state }) => state === 'sealed' && wrong.has(peer.name));
-  if (apart.length === 0) return;
-  const names = apart.map(({ peer }) => peer.name).join(', ');
+  const separatePeers = statuses.filter(({ peer, state }) => state === 'sealed' && rejectingPeers.has(peer.name));
+  if (separatePeers.length === 0) return;
+  const names = separatePeers.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError(
     'cluster-mismatch',
     `the newly issued shares unseal ${first.peer.name} (cluster ${first.seal?.clusterId ?? 'unknown'}) but not ${names}`,
@@ -139,20 +139,20 @@ async function assertNoSeparateInit(run: CeremonyContext): Promise<void> {
 
 async function waitForAutoUnseal(run: CeremonyContext): Promise<void> {
   const polling = { timeoutMs: RAFT_JOIN_TIMEOUT_MS, intervalMs: 500, signal: run.signal };
-  const surveys = await run.people.progress('waiting for the peers to auto-unseal', () =>
+  const statuses = await run.people.progress('waiting for the peers to auto-unseal', () =>
     pollUntil(
       () => fetchClusterStatus(run),
-      (found) => found.every(isPeerUnsealed),
+      (results) => results.every(isPeerUnsealed),
       polling,
     ),
   );
-  const waiting = surveys.filter((one) => !isPeerUnsealed(one));
+  const waiting = statuses.filter((one) => !isPeerUnsealed(one));
   if (waiting.length === 0) return;
   throw stillSealedError(waiting.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) })));
 }
 
-function stillSealedError(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
-  return new QuorateError('not-ready', left.map(({ peer, why }) => `${peer}: ${why}`).join('; '), {
+function stillSealedError(failures: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
+  return new QuorateError('not-ready', failures.map(({ peer, why }) => `${peer}: ${why}`).join('; '), {
     hint: "Fix the peer's problem, then resume the ceremony.",
   });
 }

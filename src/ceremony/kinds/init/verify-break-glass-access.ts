@@ -29,15 +29,15 @@ export async function verifyBreakGlassAccess(
     // Require verification, so that even a rotation that reached its threshold would change nothing.
     body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
   });
-  const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
-  const before = await readOperationStatus(session, attempt);
-  const length = Number(before['otp_length']);
-  const otp = generateOtp(Number.isInteger(length) && length > 0 ? length : 26);
+  const attemptPath = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
+  const before = await readOperationStatus(session, attemptPath);
+  const otpLength = Number(before['otp_length']);
+  const otp = generateOtp(Number.isInteger(otpLength) && otpLength > 0 ? otpLength : 26);
   try {
     await startAndCancel(run, session, {
       what: 'the generation of a root token',
       purpose: 'generate-root',
-      path: attempt,
+      path: attemptPath,
       body: () => ({ otp }),
     });
   } finally {
@@ -50,8 +50,8 @@ export function isBreakGlassVerified(events: readonly RecordLine[]): boolean {
   const requests = events.flatMap((one) =>
     one.event === 'capability.proved' && one.started && one.cancelled ? [one.request] : [],
   );
-  const generated = requests.some((request) => request.includes('/generate-root'));
-  return generated && requests.some((request) => !request.includes('/generate-root'));
+  const hasRootGeneration = requests.some((request) => request.includes('/generate-root'));
+  return hasRootGeneration && requests.some((request) => !request.includes('/generate-root'));
 }
 
 interface AccessProbe {
@@ -86,46 +86,47 @@ async function startAndCancel(
     });
   }
   await run.record({ event: 'capability.testing', purpose });
-  let lost: QuorateError | undefined;
-  const started = await requestKeyOperationStart(session, path, body()).catch((error: unknown) => {
+  let requestError: QuorateError | undefined;
+  const startResponse = await requestKeyOperationStart(session, path, body()).catch((error: unknown) => {
     if (!isQuorateError(error)) throw error;
-    lost = error;
+    requestError = error;
     return undefined;
   });
-  const running = started === undefined ? await readOperationStatus(session, path) : getResponseData(started);
-  const ok = started?.status === 200 && running['started'] === true;
-  const nonce = ok && typeof running['nonce'] === 'string' ? running['nonce'] : undefined;
+  const status =
+    startResponse === undefined ? await readOperationStatus(session, path) : getResponseData(startResponse);
+  const ok = startResponse?.status === 200 && status['started'] === true;
+  const nonce = ok && typeof status['nonce'] === 'string' ? status['nonce'] : undefined;
   // Cancel even if the start seems to have failed: a lost or malformed response may hide a running operation.
-  const cancelled = await cancel(session, path, running);
+  const cancelResponse = await cancel(session, path, status);
   const after = await readOperationStatus(session, path);
-  const gone = after['started'] !== true;
+  const isCancelled = after['started'] !== true;
   // Use this session for the audit HMACs: a new cluster may have no other credentials.
-  if (nonce !== undefined && started !== undefined) {
+  if (nonce !== undefined && startResponse !== undefined) {
     await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
-    await recordResponseAuditHmacs(run, session, { purpose, nonce, replyText: started.text });
+    await recordResponseAuditHmacs(run, session, { purpose, nonce, replyText: startResponse.text });
   }
   await run.record({
     event: 'capability.proved',
     what,
     request: `PUT and DELETE ${path}`,
     started: ok,
-    cancelled: gone,
+    cancelled: isCancelled,
     nonce,
   });
-  if (!gone) {
+  if (!isCancelled) {
     throw new QuorateError(
       'server-error',
-      `${what} was started as a test and could not be cancelled (${cancelled.status})`,
+      `${what} was started as a test and could not be cancelled (${cancelResponse.status})`,
       {
         hint: `Cancel the test operation with a token that has permission: ${formatCancelCommand(session.peer, path, readNonce(after))}`,
       },
     );
   }
-  if (lost !== undefined) throw lost;
+  if (requestError !== undefined) throw requestError;
   if (!ok) {
     throw new QuorateError(
       'no-way-back',
-      `the ceremony token cannot start ${what} (${started === undefined ? 'no response' : `status ${started.status}`})`,
+      `the ceremony token cannot start ${what} (${startResponse === undefined ? 'no response' : `status ${startResponse.status}`})`,
       {
         hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
       },
@@ -138,24 +139,26 @@ export function wasBreakGlassTestInterrupted(
   events: readonly RecordLine[],
   { purpose, path }: Pick<AccessProbe, 'purpose' | 'path'>,
 ): boolean {
-  const started = events.findLastIndex((one) => one.event === 'capability.testing' && one.purpose === purpose);
-  return started > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`));
+  const startIndex = events.findLastIndex((one) => one.event === 'capability.testing' && one.purpose === purpose);
+  return (
+    startIndex > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`))
+  );
 }
 
 /** Cancels the operation. Vault 1.20 and later need the nonce to cancel a rekey; other servers ignore it. */
 async function cancel(
   session: PeerSession,
   path: string,
-  running: Readonly<Record<string, unknown>>,
+  status: Readonly<Record<string, unknown>>,
 ): Promise<VaultResponse> {
-  const { nonce } = running;
+  const { nonce } = status;
   return session.request('DELETE', path, typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined);
 }
 
 async function readOperationStatus(session: PeerSession, path: string): Promise<Readonly<Record<string, unknown>>> {
-  const reply = await session.request('GET', path);
-  if (reply.status === 200) return getResponseData(reply);
-  throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {
+  const response = await session.request('GET', path);
+  if (response.status === 200) return getResponseData(response);
+  throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${response.status})`, {
     hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
   });
 }
@@ -169,23 +172,27 @@ export async function revokeTokenAndVerify(
   session: PeerSession,
   accessor: string,
 ): Promise<void> {
-  let lost: QuorateError | undefined;
+  let requestError: QuorateError | undefined;
   try {
     await session.request(...apiCall('tokenRevokeSelf'), {}, { signal: run.signal });
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    lost = error;
+    requestError = error;
   }
-  const look = await session.request(...apiCall('tokenLookupSelf'));
-  if (look.status !== 403) {
-    throw new QuorateError('server-error', `the root token may still be valid (lookup-self returned ${look.status})`, {
-      hint: 'Resume the ceremony: it revokes the root token again, and verifies the revocation.',
-    });
+  const lookup = await session.request(...apiCall('tokenLookupSelf'));
+  if (lookup.status !== 403) {
+    throw new QuorateError(
+      'server-error',
+      `the root token may still be valid (lookup-self returned ${lookup.status})`,
+      {
+        hint: 'Resume the ceremony: it revokes the root token again, and verifies the revocation.',
+      },
+    );
   }
   await run.record({
     event: 'token.revoked',
     accessor,
-    proof: `GET auth/token/lookup-self returns 403${lost === undefined ? '' : ' (the response to the revocation was lost)'}`,
+    proof: `GET auth/token/lookup-self returns 403${requestError === undefined ? '' : ' (the response to the revocation was lost)'}`,
   });
 }
 

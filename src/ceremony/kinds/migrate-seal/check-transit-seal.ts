@@ -40,13 +40,13 @@ export function validateSealTestSettings(script: MigrateSealScript): readonly st
 }
 
 /** Returns a warning that the new seal is untested, or undefined if it is Shamir or the script sets `try-seal`. */
-export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSealScript): string | undefined {
-  if (to === SHAMIR_SEAL_TYPE || trial !== undefined) return undefined;
-  const how =
+export function formatUntestedSealWarning({ to, 'try-seal': testSettings }: MigrateSealScript): string | undefined {
+  if (to === SHAMIR_SEAL_TYPE || testSettings !== undefined) return undefined;
+  const advice =
     to === TRANSIT
       ? 'Add try-seal to the ceremony script to test the new seal first.'
       : 'Test the new seal on every server first; for an HSM, use quorate hsm doctor.';
-  return `The new seal (${to}) is not tested from this machine. A seal that can encrypt but not decrypt locks the cluster at its next restart. ${how}`;
+  return `The new seal (${to}) is not tested from this machine. A seal that can encrypt but not decrypt locks the cluster at its next restart. ${advice}`;
 }
 
 /**
@@ -58,8 +58,8 @@ export async function checkTransitSeal(
   script: MigrateSealScript,
   { scriptFolder, signal }: Pick<CeremonyContext, 'scriptFolder' | 'signal'>,
 ): Promise<readonly PreflightFinding[]> {
-  const trial = script['try-seal'];
-  if (trial === undefined) return [];
+  const testSettings = script['try-seal'];
+  if (testSettings === undefined) return [];
   const settings = transitSettings(script);
   const [address = '', mount = '', key = ''] = REQUIRED_SETTINGS.map((name) => settings.get(name));
   const path = (action: string): string => `${mount.replace(/^\/+|\/+$/g, '')}/${action}/${key}`;
@@ -70,12 +70,12 @@ export async function checkTransitSeal(
       address,
       timeout: TIMEOUT_MS,
       ...omitUndefined({
-        ca: trial.ca === undefined ? undefined : resolve(scriptFolder, trial.ca),
+        ca: testSettings.ca === undefined ? undefined : resolve(scriptFolder, testSettings.ca),
         serverName: settings.get('tls_server_name'),
         namespace: settings.get('namespace'),
       }),
     });
-    const token = await readSecretFile(resolve(scriptFolder, trial['token-file']), { form: 'word' });
+    const token = await readSecretFile(resolve(scriptFolder, testSettings['token-file']), { form: 'word' });
     const session = service.session(token);
     token.wipe();
     try {

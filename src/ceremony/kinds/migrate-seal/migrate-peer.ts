@@ -48,25 +48,25 @@ interface MigratePeerOptions {
  */
 export async function migratePeerSeal(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<boolean> {
   const { script, phase } = options;
-  let migrated = phase === 'before';
+  let usedMigration = phase === 'before';
   /** True if this call just unsealed the peer with the migration pending, so its configuration is unchanged since. */
-  let opened = false;
+  let wasJustUnsealed = false;
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const look = await fetchMigrationStatus(run, peer);
-    const isOpen = look.kind === 'open' && look.type === script.to;
-    if (isPeerOnNewSeal(run, peer, look, script) || (isOpen && (opened || phase === 'after'))) {
-      await recordMigrationStage(run, peer, look, { state: 'open', to: script.to });
-      return !migrated;
+    const status = await fetchMigrationStatus(run, peer);
+    const isUnsealed = status.kind === 'open' && status.type === script.to;
+    if (isPeerOnNewSeal(run, peer, status, script) || (isUnsealed && (wasJustUnsealed || phase === 'after'))) {
+      await recordMigrationStage(run, peer, status, { state: 'open', to: script.to });
+      return !usedMigration;
     }
-    if (look.kind !== 'sealed' || !isReady(look, options)) {
+    if (status.kind !== 'sealed' || !isReady(status, options)) {
       await promptForSealChange(run, peer, options);
       continue;
     }
     const expected = phase === 'before' ? { migration: true } : {};
-    await recordMigrationStage(run, peer, look, { state: 'sealed', to: script.to, ...expected });
-    if (look.seal.migration) migrated = true;
-    await unsealMigratingPeer(run, peer, look, options);
-    opened = look.seal.migration;
+    await recordMigrationStage(run, peer, status, { state: 'sealed', to: script.to, ...expected });
+    if (status.seal.migration) usedMigration = true;
+    await unsealMigratingPeer(run, peer, status, options);
+    wasJustUnsealed = status.seal.migration;
   }
   throw new QuorateError(
     'not-ready',
@@ -81,9 +81,9 @@ export async function migratePeerSeal(run: CeremonyContext, peer: Peer, options:
  * Reports whether the peer's status shows that it was started with the required configuration. If both seals have the
  * same type, a pending migration is the only evidence.
  */
-function isReady(look: SealMigrationStatus, { script: { from, to }, phase }: MigratePeerOptions): boolean {
-  if ((look.kind !== 'sealed' && look.kind !== 'open') || look.type !== to) return false;
-  return from !== to || phase === 'after' || (look.kind === 'sealed' && look.seal.migration);
+function isReady(status: SealMigrationStatus, { script: { from, to }, phase }: MigratePeerOptions): boolean {
+  if ((status.kind !== 'sealed' && status.kind !== 'open') || status.type !== to) return false;
+  return from !== to || phase === 'after' || (status.kind === 'sealed' && status.seal.migration);
 }
 
 async function promptForSealChange(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<void> {
@@ -93,58 +93,61 @@ async function promptForSealChange(run: CeremonyContext, peer: Peer, options: Mi
     say: formatSealChangeInstruction(script, phase, peer.name),
     task: { action: 'change-seal', peer: peer.name, seals: phase === 'before' ? 'both' : 'new' },
     why: async () => {
-      const look = await fetchMigrationStatus(run, peer);
-      return isReady(look, options) ? undefined : prefixWithPeerName(peer.name, describeMigrationStatus(look));
+      const status = await fetchMigrationStatus(run, peer);
+      return isReady(status, options) ? undefined : prefixWithPeerName(peer.name, describeMigrationStatus(status));
     },
   });
 }
 
 /** Returns the operator's instruction for changing one server's seal. */
 export function formatSealChangeInstruction({ from, to }: MigrateSealScript, phase: Phase, peer: string): string {
-  const then = `Then restart the server of ${peer}, and no other.`;
-  const [which, other] = from === to ? ['new ', 'old '] : ['', ''];
-  const fresh = `the ${which}${to} stanza`;
-  const old = `the ${other}${from} stanza with disabled = "true"`;
+  const restartInstruction = `Then restart the server of ${peer}, and no other.`;
+  const [newPrefix, oldPrefix] = from === to ? ['new ', 'old '] : ['', ''];
+  const newStanza = `the ${newPrefix}${to} stanza`;
+  const oldStanza = `the ${oldPrefix}${from} stanza with disabled = "true"`;
   if (phase === 'before') {
-    const both = from === SHAMIR_SEAL_TYPE ? fresh : to === SHAMIR_SEAL_TYPE ? old : `${fresh}, and ${old}`;
-    return `Put ${both} in the server configuration of ${peer}. ${then}`;
+    const stanzas =
+      from === SHAMIR_SEAL_TYPE ? newStanza : to === SHAMIR_SEAL_TYPE ? oldStanza : `${newStanza}, and ${oldStanza}`;
+    return `Put ${stanzas} in the server configuration of ${peer}. ${restartInstruction}`;
   }
-  const only =
+  const instruction =
     to === SHAMIR_SEAL_TYPE
       ? `Remove every seal stanza from the server configuration of ${peer}.`
-      : `Keep only ${fresh} in the server configuration of ${peer}.`;
-  const behind =
+      : `Keep only ${newStanza} in the server configuration of ${peer}.`;
+  const fallback =
     from === to
-      ? ` If it does not auto-unseal because it missed the migration, also add ${old} to its configuration.`
-      : ` If it fails to start ("no disabled seal in configuration"), also add ${old}.`;
-  return `${only} ${then}${from === SHAMIR_SEAL_TYPE ? '' : behind}`;
+      ? ` If it does not auto-unseal because it missed the migration, also add ${oldStanza} to its configuration.`
+      : ` If it fails to start ("no disabled seal in configuration"), also add ${oldStanza}.`;
+  return `${instruction} ${restartInstruction}${from === SHAMIR_SEAL_TYPE ? '' : fallback}`;
 }
 
 /** Returns the seal stanzas as they should appear in the server configuration. */
 export function formatSealStanzas({ from, to, ...script }: MigrateSealScript, phase: Phase): readonly string[] {
-  const old = script['old-stanza'];
+  const oldStanza = script['old-stanza'];
   // Seals of the same type share a plugin, and a server accepts its stanza only once (OpenBao 2.7.2).
   const isShared = from === to && /^[ \t]*plugin\b/m.test(script.stanza ?? '');
-  const rest = isShared ? old?.replace(/^[^]*?(?=^[ \t]*seal\b)/m, '') : old;
-  const lines = (type: string, text: string | undefined, extra: readonly string[]): string[] => {
-    const known = text?.trimEnd().split('\n') ?? [`seal "${type}" {`, '  # existing settings', '}'];
-    const end = known.findLastIndex((one) => one.trim() === '}');
-    return [...known.slice(0, end), ...extra, ...known.slice(end)].map((one) => `    ${one}`);
+  const oldStanzaText = isShared ? oldStanza?.replace(/^[^]*?(?=^[ \t]*seal\b)/m, '') : oldStanza;
+  const formatStanza = (type: string, text: string | undefined, extra: readonly string[]): string[] => {
+    const stanzaLines = text?.trimEnd().split('\n') ?? [`seal "${type}" {`, '  # existing settings', '}'];
+    const end = stanzaLines.findLastIndex((one) => one.trim() === '}');
+    return [...stanzaLines.slice(0, end), ...extra, ...stanzaLines.slice(end)].map((one) => `    ${one}`);
   };
   return [
     '',
-    ...(to === SHAMIR_SEAL_TYPE ? [] : lines(to, script.stanza, [])),
-    ...(from === SHAMIR_SEAL_TYPE || phase === 'after' ? [] : lines(from, rest, ['  disabled = "true"'])),
+    ...(to === SHAMIR_SEAL_TYPE ? [] : formatStanza(to, script.stanza, [])),
+    ...(from === SHAMIR_SEAL_TYPE || phase === 'after'
+      ? []
+      : formatStanza(from, oldStanzaText, ['  disabled = "true"'])),
   ];
 }
 
 async function unsealMigratingPeer(
   run: CeremonyContext,
   peer: Peer,
-  look: Extract<SealMigrationStatus, { kind: 'sealed' }>,
+  status: Extract<SealMigrationStatus, { kind: 'sealed' }>,
   { script, kept }: MigratePeerOptions,
 ): Promise<void> {
-  const { seal } = look;
+  const { seal } = status;
   if (!seal.migration && script.to !== SHAMIR_SEAL_TYPE) {
     await waitForPeerAutoUnseal(run, peer, script.to);
     return;
@@ -152,7 +155,7 @@ async function unsealMigratingPeer(
   if (run.remote !== undefined)
     throw new QuorateError('usage', REMOTE_MIGRATION_UNSUPPORTED, { hint: 'Resume the ceremony without --remote.' });
   const name = `the ${getUnsealOrRecoveryShareType(seal.migration ? script.from : script.to)} shares`;
-  const left = await unsealPeers(run, [{ peer, seal }], {
+  const failures = await unsealPeers(run, [{ peer, seal }], {
     set: getCurrentShareSet(run, name),
     migrate: seal.migration,
     kept,
@@ -160,8 +163,8 @@ async function unsealMigratingPeer(
   // Rely on the peer's migration status: its responses during a migration are irregular.
   const after = await waitForStableStatus(run, peer);
   if (after.kind === 'open') return;
-  const [still] = left;
-  throw new QuorateError('not-ready', prefixWithPeerName(peer.name, still?.why ?? describeMigrationStatus(after)), {
+  const [failure] = failures;
+  throw new QuorateError('not-ready', prefixWithPeerName(peer.name, failure?.why ?? describeMigrationStatus(after)), {
     hint: 'Resume the ceremony when enough custodians are available.',
   });
 }
@@ -184,7 +187,7 @@ function waitForStableStatus(run: CeremonyContext, peer: Peer): Promise<SealMigr
  * @throws QuorateError `not-ready`.
  */
 export async function waitForPeerAutoUnseal(run: CeremonyContext, peer: Peer, to: string): Promise<void> {
-  const isReady = (look: SealMigrationStatus): boolean => look.kind === 'open' && look.type === to;
+  const isReady = (status: SealMigrationStatus): boolean => status.kind === 'open' && status.type === to;
   const polling = { timeoutMs: AUTO_UNSEAL_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   const look = await pollUntil(() => fetchMigrationStatus(run, peer), isReady, polling);
   if (isReady(look)) return;
@@ -197,25 +200,26 @@ export async function waitForPeerAutoUnseal(run: CeremonyContext, peer: Peer, to
 export async function recordMigrationStage(
   run: CeremonyContext,
   peer: Peer,
-  look: SealMigrationStatus,
+  status: SealMigrationStatus,
   expected: { readonly state: 'sealed' | 'open'; readonly to: string; readonly migration?: boolean },
 ): Promise<void> {
-  const type = look.kind === 'sealed' || look.kind === 'open' ? look.type : 'unknown';
-  const pending = look.kind === 'sealed' ? look.seal.migration : look.kind === 'open' ? look.pending : undefined;
+  const type = status.kind === 'sealed' || status.kind === 'open' ? status.type : 'unknown';
+  const pending =
+    status.kind === 'sealed' ? status.seal.migration : status.kind === 'open' ? status.pending : undefined;
   await run.record({
     event: 'check',
     code: MIGRATION_STAGE_CHECK_CODE,
-    ok: type === expected.to && look.kind === expected.state,
-    finding: prefixWithPeerName(peer.name, describeMigrationStatus(look)).slice(0, 390),
+    ok: type === expected.to && status.kind === expected.state,
+    finding: prefixWithPeerName(peer.name, describeMigrationStatus(status)).slice(0, 390),
     facts: {
       'peer': peer.name,
       'expected state': expected.state,
       'expected seal': expected.to,
       ...omitUndefined({ 'expected migration': expected.migration }),
-      'actual state': look.kind,
+      'actual state': status.kind,
       'actual seal': type,
       ...omitUndefined({ 'actual migration': pending }),
     },
   });
-  run.people.say(`  ${prefixWithPeerName(peer.name, describeMigrationStatus(look))}`);
+  run.people.say(`  ${prefixWithPeerName(peer.name, describeMigrationStatus(status))}`);
 }

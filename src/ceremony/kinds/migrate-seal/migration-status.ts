@@ -41,10 +41,10 @@ export async function fetchMigrationStatus(
 ): Promise<SealMigrationStatus> {
   const options = { signal: run.signal, timeout: STATUS_TIMEOUT_MS };
   try {
-    const reply = await peer.session().request(...apiCall('status'), undefined, options);
+    const response = await peer.session().request(...apiCall('status'), undefined, options);
     const [, type] =
-      reply.errors.map((text) => SEAL_TYPE_MISMATCH_PATTERN.exec(text)).find((found) => found !== null) ?? [];
-    if (reply.status === 500 && type !== undefined) return await fetchPendingStatus(peer, type, options);
+      response.errors.map((text) => SEAL_TYPE_MISMATCH_PATTERN.exec(text)).find((match) => match !== null) ?? [];
+    if (response.status === 500 && type !== undefined) return await fetchPendingStatus(peer, type, options);
     const seal = await peer.sealStatus(options);
     if (!seal.initialised) return { kind: 'uninitialised' };
     if (seal.sealed) return { kind: 'sealed', type: seal.type, seal };
@@ -87,18 +87,18 @@ export async function fetchClusterMigrationStatus(
 export function isPeerOnNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   { name }: Pick<Peer, 'name'>,
-  look: SealMigrationStatus,
+  status: SealMigrationStatus,
   { from, to }: OldAndNewSealTypes,
 ): boolean {
-  if (look.kind !== 'open' || look.type !== to) return false;
+  if (status.kind !== 'open' || status.type !== to) return false;
   if (from !== to) return true;
   const stages = findRecordedChecks(run.events, MIGRATION_STAGE_CHECK_CODE).filter(
     ({ facts }) => facts?.['peer'] === name,
   );
-  const shut = stages.findIndex(
+  const sealedIndex = stages.findIndex(
     ({ facts }) => facts?.['actual state'] === 'sealed' && facts['actual migration'] === true,
   );
-  return shut >= 0 && stages.slice(shut).some(({ facts }) => facts?.['actual state'] === 'open');
+  return sealedIndex >= 0 && stages.slice(sealedIndex).some(({ facts }) => facts?.['actual state'] === 'open');
 }
 
 /**
@@ -108,27 +108,27 @@ export function isPeerOnNewSeal(
 export function areKeysEncryptedByNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   peer: Peer,
-  look: SealMigrationStatus,
+  status: SealMigrationStatus,
   seals: OldAndNewSealTypes,
 ): boolean {
-  if (look.kind !== 'open' || look.type !== seals.to || look.pending) return false;
-  return seals.from !== seals.to || (look.leads && isPeerOnNewSeal(run, peer, look, seals));
+  if (status.kind !== 'open' || status.type !== seals.to || status.pending) return false;
+  return seals.from !== seals.to || (status.leads && isPeerOnNewSeal(run, peer, status, seals));
 }
 
 /** Describes a migration status for the terminal and the record. */
-export function describeMigrationStatus(look: SealMigrationStatus): string {
-  switch (look.kind) {
+export function describeMigrationStatus(status: SealMigrationStatus): string {
+  switch (status.kind) {
     case 'away':
-      return look.why;
+      return status.why;
     case 'failed':
-      return `sealed itself, because it cannot encrypt with its new seal (${look.type})`;
+      return `sealed itself, because it cannot encrypt with its new seal (${status.type})`;
     case 'uninitialised':
       return 'not initialised';
     case 'sealed':
-      return `sealed, seal ${look.type}, migration ${look.seal.migration ? 'pending' : 'not pending'}`;
+      return `sealed, seal ${status.type}, migration ${status.seal.migration ? 'pending' : 'not pending'}`;
     case 'open':
-      return look.pending
-        ? `unsealed, seal ${look.type} configured, but the cluster's keys are under another seal`
-        : `unsealed, seal ${look.type}, migration not pending`;
+      return status.pending
+        ? `unsealed, seal ${status.type} configured, but the cluster's keys are under another seal`
+        : `unsealed, seal ${status.type}, migration not pending`;
   }
 }

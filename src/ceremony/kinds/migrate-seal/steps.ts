@@ -53,25 +53,25 @@ export function preMigrationSnapshotStep(script: MigrateSealScript): CeremonySte
 
 /** Runs `work` with a list in which shares are kept for the next peer, and wipes them afterwards. */
 async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): Promise<T> {
-  const held = new InMemoryShares();
+  const shares = new InMemoryShares();
   try {
-    return await work(held.list);
+    return await work(shares.list);
   } finally {
-    held.wipe();
+    shares.wipe();
   }
 }
 
 /** Reports whether any peer shows that the cluster's keys are encrypted by the new seal. */
 async function areKeysMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
-  const looks = await fetchClusterMigrationStatus(run);
-  return looks.some(({ peer, look }) => areKeysEncryptedByNewSeal(run, peer, look, seals));
+  const statuses = await fetchClusterMigrationStatus(run);
+  return statuses.some(({ peer, look }) => areKeysEncryptedByNewSeal(run, peer, look, seals));
 }
 
 export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
-  const how = script.from === SHAMIR_SEAL_TYPE ? 'the unseal shares' : 'the recovery shares';
+  const shareLabel = script.from === SHAMIR_SEAL_TYPE ? 'the unseal shares' : 'the recovery shares';
   return {
     id: 'standbys',
-    title: `configure the new seal on each standby in turn, restart it, and unseal it with ${how}`,
+    title: `configure the new seal on each standby in turn, restart it, and unseal it with ${shareLabel}`,
     who: 'administrator, custodians',
     done: async (run) => (await areKeysMigrated(run, script)) || (await nextStandby(run, script)) === undefined,
     run: (run) =>
@@ -93,10 +93,10 @@ export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
  * the leader.
  */
 async function nextStandby(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<Peer | undefined> {
-  const left = (await fetchClusterMigrationStatus(run)).filter(
+  const remaining = (await fetchClusterMigrationStatus(run)).filter(
     ({ peer, look }) => !isPeerOnNewSeal(run, peer, look, seals) && !(look.kind === 'open' && look.leads),
   );
-  return (left.find(({ look }) => look.kind !== 'open') ?? left[0])?.peer;
+  return (remaining.find(({ look }) => look.kind !== 'open') ?? remaining[0])?.peer;
 }
 
 export function stepDownStep(script: MigrateSealScript): CeremonyStep {
@@ -115,16 +115,16 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
         await stepDownActiveNode(run, () => areKeysMigrated(run, script));
       }
       const deadline = Date.now() + ELECTION_TIMEOUT_MS;
-      let again = Date.now() + STEP_DOWN_TIMEOUT_MS;
+      let nextStepDownAt = Date.now() + STEP_DOWN_TIMEOUT_MS;
       let failedAt: number | undefined;
       for (;;) {
-        const looks = await fetchClusterMigrationStatus(run);
-        const leader = looks.find(({ look }) => look.kind === 'open' && look.leads);
+        const statuses = await fetchClusterMigrationStatus(run);
+        const leader = statuses.find(({ look }) => look.kind === 'open' && look.leads);
         if (leader !== undefined && areKeysEncryptedByNewSeal(run, leader.peer, leader.look, script)) {
           await recordMigrationStage(run, leader.peer, leader.look, { state: 'open', to, migration: false });
           return;
         }
-        const failed = looks.filter(({ look }) => look.kind === 'failed');
+        const failed = statuses.filter(({ look }) => look.kind === 'failed');
         failedAt = failed.length === 0 ? undefined : (failedAt ?? Date.now());
         // Stop here: each next leader would also seal itself, until the cluster has no leader.
         if (failedAt !== undefined && Date.now() - failedAt > FAILED_PEER_GRACE_MS)
@@ -136,10 +136,10 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
             { hint: 'Check quorate status and the server logs, then resume the ceremony.' },
           );
         }
-        if (leader !== undefined && others.length > 0 && Date.now() > again) {
+        if (leader !== undefined && others.length > 0 && Date.now() > nextStepDownAt) {
           run.people.say(`  ${leader.peer.name} was re-elected with the old seal, and steps down again`);
           await stepDownActiveNode(run, () => areKeysMigrated(run, script));
-          again = Date.now() + STEP_DOWN_TIMEOUT_MS;
+          nextStepDownAt = Date.now() + STEP_DOWN_TIMEOUT_MS;
         }
         await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
       }
@@ -157,8 +157,10 @@ async function assertSealWorks(run: CeremonyContext, script: MigrateSealScript):
 }
 
 function sealCannotEncryptError(failed: Awaited<ReturnType<typeof fetchClusterMigrationStatus>>): QuorateError {
-  const why = failed.map(({ peer, look }) => prefixWithPeerName(peer.name, describeMigrationStatus(look))).join('; ');
-  return new QuorateError('not-ready', why, {
+  const reasons = failed
+    .map(({ peer, look }) => prefixWithPeerName(peer.name, describeMigrationStatus(look)))
+    .join('; ');
+  return new QuorateError('not-ready', reasons, {
     hint: "Check the peer's log; for an HSM, also run quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.",
   });
 }
@@ -172,8 +174,8 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
     run: (run) =>
       withHeldShares(async (kept) => {
         for (const peer of await listUnmigratedPeers(run, script)) {
-          const alone = await migratePeerSeal(run, peer, { script, phase: 'after', kept });
-          if (alone && script.from !== script.to) await recordVerifiedRestart(run, peer, script);
+          const usedOnlyNewSeal = await migratePeerSeal(run, peer, { script, phase: 'after', kept });
+          if (usedOnlyNewSeal && script.from !== script.to) await recordVerifiedRestart(run, peer, script);
         }
       }),
   };
@@ -192,12 +194,12 @@ async function listUnmigratedPeers(run: CeremonyContext, seals: OldAndNewSealTyp
 
 /** Verifies the new seal by restarting peers without the old seal in their configuration. */
 export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
-  const how = script.to === SHAMIR_SEAL_TYPE ? 'is unsealed with the unseal shares' : 'auto-unseals';
-  const which =
+  const unsealMethod = script.to === SHAMIR_SEAL_TYPE ? 'is unsealed with the unseal shares' : 'auto-unseals';
+  const subject =
     script.from === SHAMIR_SEAL_TYPE ? 'a peer is restarted and' : 'every peer is restarted without the old seal and';
   return {
     id: 'final',
-    title: `${which} ${how}`,
+    title: `${subject} ${unsealMethod}`,
     who: script.to === SHAMIR_SEAL_TYPE ? 'administrator, custodians' : 'administrator',
     done: async (run) => (await listUnverifiedPeers(run, script)).length === 0,
     run: (run) =>
@@ -208,12 +210,13 @@ export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
             const task = { action: 'change-seal', peer: peer.name, seals: 'new' } as const;
             await requestPeerRestart(run, peer, formatSealChangeInstruction(script, 'after', peer.name), { task });
           }
-          const bySeal = script.to !== SHAMIR_SEAL_TYPE && script.from !== script.to;
-          if (bySeal) await waitForPeerAutoUnseal(run, peer, script.to);
-          const alone = bySeal || (await migratePeerSeal(run, peer, { script, phase: 'after', kept }));
+          const expectsAutoUnseal = script.to !== SHAMIR_SEAL_TYPE && script.from !== script.to;
+          if (expectsAutoUnseal) await waitForPeerAutoUnseal(run, peer, script.to);
+          const usedOnlyNewSeal =
+            expectsAutoUnseal || (await migratePeerSeal(run, peer, { script, phase: 'after', kept }));
           // With the old stanza still present, shares unsealed the peer, which proves nothing. A resume restarts it
           // again.
-          if (script.from === script.to && !alone) throw oldStanzaPresentError(peer.name);
+          if (script.from === script.to && !usedOnlyNewSeal) throw oldStanzaPresentError(peer.name);
           await recordVerifiedRestart(run, peer, script);
         }
       }),
@@ -228,22 +231,22 @@ function oldStanzaPresentError(peer: string): QuorateError {
 
 /** Lists the peers still to verify, standbys first. A Shamir seal has no stanza to remove, so one peer is enough. */
 async function listUnverifiedPeers(run: CeremonyContext, { from }: MigrateSealScript): Promise<readonly Peer[]> {
-  const proved = new Set(findRecordedChecks(run.events, FINAL_RESTART_CHECK).map(({ facts }) => facts?.['peer']));
-  if (from === SHAMIR_SEAL_TYPE && proved.size > 0) return [];
-  const looks = (await fetchClusterMigrationStatus(run)).filter(({ peer }) => !proved.has(peer.name));
-  const leads = ({ look }: (typeof looks)[number]): number => Number(look.kind === 'open' && look.leads);
-  const peers = looks.toSorted((one, other) => leads(one) - leads(other)).map(({ peer }) => peer);
+  const verified = new Set(findRecordedChecks(run.events, FINAL_RESTART_CHECK).map(({ facts }) => facts?.['peer']));
+  if (from === SHAMIR_SEAL_TYPE && verified.size > 0) return [];
+  const statuses = (await fetchClusterMigrationStatus(run)).filter(({ peer }) => !verified.has(peer.name));
+  const leaderRank = ({ look }: (typeof statuses)[number]): number => Number(look.kind === 'open' && look.leads);
+  const peers = statuses.toSorted((one, other) => leaderRank(one) - leaderRank(other)).map(({ peer }) => peer);
   return from === SHAMIR_SEAL_TYPE ? peers.slice(0, 1) : peers;
 }
 
 async function recordVerifiedRestart(run: CeremonyContext, peer: Peer, { to }: MigrateSealScript): Promise<void> {
-  const how = to === SHAMIR_SEAL_TYPE ? 'unsealed with the unseal shares' : 'auto-unsealed';
+  const unsealMethod = to === SHAMIR_SEAL_TYPE ? 'unsealed with the unseal shares' : 'auto-unsealed';
   await run.record({
     event: 'check',
     code: FINAL_RESTART_CHECK,
     ok: true,
-    finding: `${peer.name} was restarted with only the new seal, and ${how}`,
+    finding: `${peer.name} was restarted with only the new seal, and ${unsealMethod}`,
     facts: { peer: peer.name },
   });
-  run.people.say(`  verified by a restart of ${peer.name}: ${how}`);
+  run.people.say(`  verified by a restart of ${peer.name}: ${unsealMethod}`);
 }

@@ -21,18 +21,18 @@ export function cleanUpFailedRotationStep(script: RecoverScript, plan: SnapshotR
 }
 
 function formatRecoveryNotes(peer: string, { taken, opensItself, purpose, issued }: FailedRotation): readonly string[] {
-  const joining = `The other peers must join with empty data folders${opensItself ? '' : ', and need the old shares'}: move their old folders aside, start them while ${peer} is unsealed`;
-  const dead = 'The new shares of the failed rotation';
+  const joinInstruction = `The other peers must join with empty data folders${opensItself ? '' : ', and need the old shares'}: move their old folders aside, start them while ${peer} is unsealed`;
+  const subject = 'The new shares of the failed rotation';
   return [
     `Everything written after the snapshot of ${taken} is lost. It remains only in the data folders that were set aside.`,
     'Tokens and secrets that were revoked after the snapshot may be valid again: review them, and revoke them again.',
-    opensItself ? `${joining}; they auto-unseal.` : `${joining}, then run quorate unseal.`,
+    opensItself ? `${joinInstruction}; they auto-unseal.` : `${joinInstruction}, then run quorate unseal.`,
     ...(issued === undefined
       ? []
       : [
           purpose === 'rotate-root-key'
-            ? `${dead} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy those shares and that data together.`
-            : `${dead} are invalid: destroy them. Run quorate drill to verify that the old shares are valid again.`,
+            ? `${subject} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy those shares and that data together.`
+            : `${subject} are invalid: destroy them. Run quorate drill to verify that the old shares are valid again.`,
         ]),
   ];
 }

@@ -101,22 +101,22 @@ export async function readFailedRotation(
   run: Pick<CeremonyContext, 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
 ): Promise<FailedRotation> {
-  const place = await locateRecord(resolve(run.scriptFolder, script.record));
-  const { lines, faults } = await readRecord(place.record);
-  const real = faults.filter(({ kind }) => kind !== 'torn');
-  if (real.length > 0) throw createInvalidRecordError(place.record, real);
-  const opened = lines.find((one) => one.event === 'ceremony.opened');
-  const purpose = PURPOSES.find((one) => one === opened?.kind);
-  if (opened === undefined || purpose === undefined) {
-    throw wrongRecordError(place.record, 'of a rotation of the root key or the recovery key');
+  const paths = await locateRecord(resolve(run.scriptFolder, script.record));
+  const { lines, faults } = await readRecord(paths.record);
+  const problems = faults.filter(({ kind }) => kind !== 'torn');
+  if (problems.length > 0) throw createInvalidRecordError(paths.record, problems);
+  const openedEvent = lines.find((one) => one.event === 'ceremony.opened');
+  const purpose = PURPOSES.find((one) => one === openedEvent?.kind);
+  if (openedEvent === undefined || purpose === undefined) {
+    throw wrongRecordError(paths.record, 'of a rotation of the root key or the recovery key');
   }
-  if (opened.cluster !== run.cluster.name) throw wrongRecordError(place.record, `of ${run.cluster.name}`);
+  if (openedEvent.cluster !== run.cluster.name) throw wrongRecordError(paths.record, `of ${run.cluster.name}`);
   const snapshot = filterRecordLines(lines, 'snapshot').at(-1);
-  if (snapshot === undefined) throw wrongRecordError(place.record, 'of a rotation that took a snapshot');
+  if (snapshot === undefined) throw wrongRecordError(paths.record, 'of a rotation that took a snapshot');
   const issued = filterRecordLines(lines, 'share.proved').at(-1)?.generation;
   const path = script.snapshot === undefined ? snapshot.file : resolve(run.scriptFolder, script.snapshot);
   return {
-    id: opened.id,
+    id: openedEvent.id,
     path,
     digest: snapshot.digest,
     size: snapshot.size,
@@ -181,8 +181,8 @@ async function hashSnapshot(path: string): Promise<{ readonly size: number; read
   return { size, digest: `sha256:${hash.digest('hex')}` };
 }
 
-function wrongRecordError(path: string, what: string): QuorateError {
-  return new QuorateError('record-invalid', `${path} is not the record ${what}`, {
+function wrongRecordError(path: string, expected: string): QuorateError {
+  return new QuorateError('record-invalid', `${path} is not the record ${expected}`, {
     hint: "Pass the failed rotation's folder with --record FOLDER.",
   });
 }

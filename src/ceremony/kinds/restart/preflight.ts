@@ -19,17 +19,17 @@ export async function runRestartPreflight(
   script: RestartScript,
   run: PreflightContext,
 ): Promise<readonly PreflightFinding[]> {
-  const surveys = await fetchClusterStatus(run);
+  const statuses = await fetchClusterStatus(run);
   const target = script['to-version'];
-  const isShamir = detectKeyRotationKind(surveys) === 'rotate-root-key';
+  const isShamir = detectKeyRotationKind(statuses) === 'rotate-root-key';
   // A restart needs no audit device, and its drill verifies the shares with or without a roster.
   const irrelevant = [
     'audit',
     ...(target === undefined ? [] : ['version']),
     ...(isShamir && (run.roster ?? run.remote) !== undefined ? [] : ['roster']),
   ];
-  const common = await runRotationPreflight(run, { takesEffect: false, also: listRequiredRules(surveys, target) });
-  const active = surveys.find(({ state }) => state === 'active');
+  const common = await runRotationPreflight(run, { takesEffect: false, also: listRequiredRules(statuses, target) });
+  const active = statuses.find(({ state }) => state === 'active');
   const canLogIn = common.some(({ code }) => code === 'rights');
   return [
     ...checkPeerNames(script, run),
@@ -38,9 +38,9 @@ export async function runRestartPreflight(
     ...(isShamir || active === undefined || !canLogIn
       ? []
       : [await withPeerSession(run, active.peer, checkSealCanEncrypt)]),
-    ...checkStorage(surveys),
-    ...(target === undefined ? [] : checkUpgrade(surveys, target)),
-    ...listNotices(script, run, surveys),
+    ...checkStorage(statuses),
+    ...(target === undefined ? [] : checkUpgrade(statuses, target)),
+    ...listNotices(script, run, statuses),
   ];
 }
 
@@ -50,18 +50,18 @@ function withoutRotationAdvice(finding: PreflightFinding): PreflightFinding {
   return finding.code === 'unsealed' ? { ...finding, fix: 'Run quorate status for the next step.' } : finding;
 }
 
-function listRequiredRules(surveys: readonly PeerStatus[], target: string | undefined): readonly PolicyRule[] {
-  const rules: PolicyRule[] = surveys.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
+function listRequiredRules(statuses: readonly PeerStatus[], target: string | undefined): readonly PolicyRule[] {
+  const rules: PolicyRule[] = statuses.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
   if (target === undefined) return rules;
   rules.push([endpointPath('downloadSnapshot'), 'read']);
   // Without this rule, the upgrade could leave no way to generate a root token.
-  if (isUpgradeToVault2(surveys, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
+  if (isUpgradeToVault2(statuses, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
   return rules;
 }
 
-const isUpgradeToVault2 = (surveys: readonly PeerStatus[], target: string): boolean =>
+const isUpgradeToVault2 = (statuses: readonly PeerStatus[], target: string): boolean =>
   !isVersionOlderThan(target, '2.0') &&
-  surveys.some(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '2.0'));
+  statuses.some(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '2.0'));
 
 function checkPeerNames({ peers = [] }: RestartScript, { cluster }: PreflightContext): readonly PreflightFinding[] {
   const names = cluster.peers.map(({ name }) => name);
@@ -70,8 +70,8 @@ function checkPeerNames({ peers = [] }: RestartScript, { cluster }: PreflightCon
     .map((name) => failedCheck('peer', `the cluster has no peer called ${name}`, `Peers: ${names.join(', ')}.`));
 }
 
-function checkStorage(surveys: readonly PeerStatus[]): readonly PreflightFinding[] {
-  return surveys
+function checkStorage(statuses: readonly PeerStatus[]): readonly PreflightFinding[] {
+  return statuses
     .filter(({ seal }) => seal?.storageType.startsWith('inmem') === true)
     .map(({ peer }) =>
       failedCheck(
@@ -82,13 +82,13 @@ function checkStorage(surveys: readonly PeerStatus[]): readonly PreflightFinding
     );
 }
 
-function checkUpgrade(surveys: readonly PeerStatus[], target: string): readonly PreflightFinding[] {
-  const versions = surveys.flatMap(({ peer, seal }) => (seal === undefined ? [] : [{ peer, version: seal.version }]));
+function checkUpgrade(statuses: readonly PeerStatus[], target: string): readonly PreflightFinding[] {
+  const versions = statuses.flatMap(({ peer, seal }) => (seal === undefined ? [] : [{ peer, version: seal.version }]));
   const fail = (finding: string, fix: string): readonly PreflightFinding[] => [failedCheck('upgrade', finding, fix)];
-  const hidden = versions.find(({ version }) => version === '');
-  if (hidden !== undefined) {
+  const withoutVersion = versions.find(({ version }) => version === '');
+  if (withoutVersion !== undefined) {
     return fail(
-      `${hidden.peer.name} does not report its version`,
+      `${withoutVersion.peer.name} does not report its version`,
       'Use a listener without redact_version, or omit --to-version.',
     );
   }
@@ -109,7 +109,7 @@ function checkUpgrade(surveys: readonly PeerStatus[], target: string): readonly 
 function listNotices(
   script: RestartScript,
   run: PreflightContext,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): readonly PreflightFinding[] {
   const { 'restart-command': command, 'to-version': target } = script;
   const { peers, namespaces = [] } = run.cluster;
@@ -122,7 +122,7 @@ function listNotices(
       'Sealable namespaces may be sealed after the restart. Check them with quorate status.',
     ],
     [
-      target !== undefined && isUpgradeToVault2(surveys, target),
+      target !== undefined && isUpgradeToVault2(statuses, target),
       'vault-2',
       'Vault 2 requires a token for generate-root and rekey. Keep the ceremony credentials, or set enable_unauthenticated_access.',
     ],

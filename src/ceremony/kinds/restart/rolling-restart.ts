@@ -31,7 +31,7 @@ const POLL_INTERVAL_MS = 250;
 export class RollingRestart {
   readonly held = new InMemoryShares();
   readonly #script: RestartScript;
-  #areSharesProved = false;
+  #areSharesVerified = false;
 
   constructor(script: RestartScript) {
     this.#script = script;
@@ -40,11 +40,11 @@ export class RollingRestart {
   /** Lists the peers that are still to be restarted: first the ones that are down, the active node last. */
   async listPending(run: CeremonyContext): Promise<readonly PeerStatus[]> {
     const { peers, 'to-version': target } = this.#script;
-    const rank = (survey: PeerStatus): number => {
-      if (!isPeerUnsealed(survey)) return 0;
-      if (survey.state === 'active') return 3;
+    const rank = (status: PeerStatus): number => {
+      if (!isPeerUnsealed(status)) return 0;
+      if (status.state === 'active') return 3;
       // A restart requested by an interrupted session may still be in progress.
-      return readPreRestartState(run, survey.peer) === undefined ? 2 : 1;
+      return readPreRestartState(run, status.peer) === undefined ? 2 : 1;
     };
     return (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS))
       .filter(({ peer, seal }) => {
@@ -79,11 +79,11 @@ export class RollingRestart {
    * every call, because its key service may fail at any moment.
    */
   async proveUnseal(run: CeremonyContext): Promise<void> {
-    if (this.#areSharesProved) return;
+    if (this.#areSharesVerified) return;
     const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
     if (seal.recoverySeal) return assertSealEncrypts(run);
     await verifyUnsealShares(run, this.held, seal.threshold);
-    this.#areSharesProved = true;
+    this.#areSharesVerified = true;
   }
 
   async #handOver(run: CeremonyContext, peer: Peer): Promise<void> {
@@ -108,8 +108,8 @@ export class RollingRestart {
     });
   }
 
-  async #restart(run: CeremonyContext, survey: PeerStatus): Promise<void> {
-    const { peer, seal } = survey;
+  async #restart(run: CeremonyContext, status: PeerStatus): Promise<void> {
+    const { peer, seal } = status;
     const script = this.#script;
     let baseline = readPreRestartState(run, peer);
     const isRestartedAlready =
@@ -118,7 +118,7 @@ export class RollingRestart {
       diagnoseRestartedPeer(seal, baseline, script) === undefined &&
       (seal.sealed ? !seal.recoverySeal : seal.version !== baseline.version);
     if (baseline === undefined || !isRestartedAlready) {
-      if (isPeerUnsealed(survey)) {
+      if (isPeerUnsealed(status)) {
         await this.#prepareStop(run, peer);
         // This peer may have been elected leader while the checks ran.
         if (run.cluster.peers.length > 1 && (await waitForActivePeer(run)) === peer) return;
@@ -126,8 +126,8 @@ export class RollingRestart {
       const current = await recordPeerStopping(run, peer, (await fetchPeerStatus(peer, { signal: run.signal })).seal);
       baseline ??= current;
       const upgrade = script['to-version'] === undefined ? '' : `Install version ${script['to-version']}. `;
-      const say = `${upgrade}Restart the server of ${peer.name}, and no other.`;
-      await requestPeerRestart(run, peer, say, { command: script['restart-command'] });
+      const instruction = `${upgrade}Restart the server of ${peer.name}, and no other.`;
+      await requestPeerRestart(run, peer, instruction, { command: script['restart-command'] });
     }
     await unsealRestartedPeer(run, peer, { script, baseline, held: this.held });
   }

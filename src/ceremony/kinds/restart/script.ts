@@ -35,6 +35,6 @@ export const restartScriptSchema = v.strictObject({
 
 export type RestartScript = v.InferOutput<typeof restartScriptSchema>;
 
-/** Reports whether a server's version, such as `1.21.4+ent`, is the release `wanted`. */
-export const isSameRelease = (version: string, wanted: string): boolean =>
-  version.split('+')[0] === wanted.split('+')[0];
+/** Reports whether a server's version, such as `1.21.4+ent`, is the release `release`. */
+export const isSameRelease = (version: string, release: string): boolean =>
+  version.split('+')[0] === release.split('+')[0];

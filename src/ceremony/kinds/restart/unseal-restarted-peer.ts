@@ -119,28 +119,28 @@ async function waitForPeer(
     }
     if (Date.now() > deadline) {
       const state = seal === undefined ? 'is unreachable' : 'has not auto-unsealed';
-      const seals =
+      const sealHint =
         baseline.seal === 'shamir' ? '' : ' A server exits or stays sealed if its HSM or key service fails.';
       throw restartFailedError(peer, {
         message: `${state} ${seconds} s after its restart`,
-        fix: `Check the peer's log.${seals}`,
+        fix: `Check the peer's log.${sealHint}`,
       });
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
 }
 
-async function unseal(run: CeremonyContext, peer: Peer, seal: SealStatus, held: InMemoryShares): Promise<void> {
+async function unseal(run: CeremonyContext, peer: Peer, seal: SealStatus, shares: InMemoryShares): Promise<void> {
   const set = getCurrentShareSet(run, 'the shares');
-  if (run.remote === undefined) await held.collect(run, set, seal.threshold);
-  const [left] = await unsealPeers(
+  if (run.remote === undefined) await shares.collect(run, set, seal.threshold);
+  const [failure] = await unsealPeers(
     run,
     [{ peer, seal }],
-    run.remote === undefined ? { set, kept: held.list } : { set },
+    run.remote === undefined ? { set, kept: shares.list } : { set },
   );
   // Without a cause, the peer is unsealed or became unreachable; the caller waits for it again.
-  if (left?.cause === undefined) return;
-  throw restartFailedError(peer, { message: `stays sealed: ${left.why}`, fix: "Check the peer's log." });
+  if (failure?.cause === undefined) return;
+  throw restartFailedError(peer, { message: `stays sealed: ${failure.why}`, fix: "Check the peer's log." });
 }
 
 function restartFailedError({ name }: Peer, { message, fix }: Problem): QuorateError {

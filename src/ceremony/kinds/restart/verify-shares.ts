@@ -6,19 +6,23 @@ import { getCurrentShareSet } from '../../quorum/share-set.ts';
 import { runShareDrill } from '../../rotation/test-shares-with-trial-rekey.ts';
 
 /**
- * Collects the current unseal shares into `held` and verifies them in a drill, because an unsealed server accepts any
+ * Collects the current unseal shares into `shares` and verifies them in a drill, because an unsealed server accepts any
  * text at `sys/unseal`. Remote custodians submit theirs to the drill directly. The caller holds the ceremony lock.
  * @throws QuorateError `shares-wrong`.
  */
-export async function verifyUnsealShares(run: CeremonyContext, held: InMemoryShares, threshold: number): Promise<void> {
+export async function verifyUnsealShares(
+  run: CeremonyContext,
+  shares: InMemoryShares,
+  threshold: number,
+): Promise<void> {
   const set = getCurrentShareSet(run, 'the shares');
-  const isInRoom = run.remote === undefined;
-  if (isInRoom) await held.collect(run, set, threshold);
+  const isLocal = run.remote === undefined;
+  if (isLocal) await shares.collect(run, set, threshold);
   const options = {
     refusalIsAnswer: true,
     tolerate: isFailedCheckOverridden(run, 'reachable') || isFailedCheckOverridden(run, 'unsealed'),
   };
-  const { opens, givers } = await runShareDrill(isInRoom ? held.replay(run) : run, 'rotate-root-key', set, options);
+  const { opens, givers } = await runShareDrill(isLocal ? shares.replay(run) : run, 'rotate-root-key', set, options);
   if (!opens) {
     throw new QuorateError('shares-wrong', 'the submitted shares do not unseal the cluster', {
       hint: 'Do not restart any peer: it would stay sealed. Resume the ceremony with the shares of the latest rotation.',

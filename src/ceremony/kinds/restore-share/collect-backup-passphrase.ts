@@ -51,7 +51,7 @@ async function collectLocally(run: CeremonyContext, source: ShareBackupSource, p
   while (pieces.size < threshold) {
     let who: string | undefined;
     try {
-      const given = await run.people.nextShare({
+      const input = await run.people.nextShare({
         cluster: `backup of ${header.node}, epoch ${header.epoch}`,
         needed: threshold,
         given: pieces.size,
@@ -62,9 +62,9 @@ async function collectLocally(run: CeremonyContext, source: ShareBackupSource, p
         holders: custodians.map(({ name }) => name),
         issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getPassphrasePiecePath(name))])),
       });
-      if (given === null) return;
-      who = given.who;
-      run.people.say(`  accepted from ${await acceptPiece(run, source, pieces, given.text, who)}`);
+      if (input === null) return;
+      who = input.who;
+      run.people.say(`  accepted from ${await acceptPiece(run, source, pieces, input.text, who)}`);
     } catch (error) {
       rethrowUnexpected(error);
       if (FATAL_ERROR_CODES.has(error.code)) throw error;
@@ -120,10 +120,10 @@ async function acceptPiece(
   source: ShareBackupSource,
   pieces: Pieces,
   piece: Secret,
-  who: string | undefined,
+  submitter: string | undefined,
 ): Promise<string> {
   try {
-    const { custodian, x } = identifyPassphrasePieceOwner(source.signed.manifest, piece, who);
+    const { custodian, x } = identifyPassphrasePieceOwner(source.signed.manifest, piece, submitter);
     const { name, pgp, ssh } = custodian;
     if (pieces.has(name))
       throw new QuorateError('share-duplicate', `${name}'s piece of the backup passphrase was already submitted`);

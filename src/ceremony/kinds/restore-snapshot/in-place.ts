@@ -61,7 +61,7 @@ const POLL_INTERVAL_MS = 500;
 export function inPlaceRestoreSteps(
   script: RestoreSnapshotScript,
   plan: SnapshotRestorePlan,
-  held: InMemoryShares,
+  shares: InMemoryShares,
 ): readonly CeremonyStep[] {
   const steps: readonly CeremonyStep[] = [
     {
@@ -80,7 +80,7 @@ export function inPlaceRestoreSteps(
         'verify the shares that the snapshot needs; shares from before a rotation are tested on a temporary server',
       who: 'custodians',
       done: isRestorePending,
-      run: (run) => prepareUnseal(run, script, plan, held),
+      run: (run) => prepareUnseal(run, script, plan, shares),
     },
     {
       id: 'restore',
@@ -98,8 +98,8 @@ export function inPlaceRestoreSteps(
 
 /** Asks for confirmation again after a resume: the cluster may have served for days since the first confirmation. */
 async function confirmIfResumed(run: CeremonyContext): Promise<void> {
-  const session = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
-  if (session < 0 || findRecordedChecks(run.events.slice(session), CONFIRMED_CHECK).length > 0) return;
+  const resumeIndex = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
+  if (resumeIndex < 0 || findRecordedChecks(run.events.slice(resumeIndex), CONFIRMED_CHECK).length > 0) return;
   const question = `The snapshot has not been restored. Doing it now discards everything written to ${run.cluster.name} since it was taken.`;
   if (!(await run.people.acceptException(question, 'restore'))) {
     throw new QuorateError(
@@ -129,8 +129,9 @@ async function prepareUnseal(
   const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
   const restartsStandbys = needsStandbyRestart(seal, run.cluster);
   if (restartsStandbys && plan.restartCommand === undefined) {
-    const say = 'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
-    await performManualStep(run, say);
+    const instruction =
+      'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
+    await performManualStep(run, instruction);
   }
   if (getRecordedSnapshotDetails(run)?.[FORCED_FACT] !== true) {
     if (restartsStandbys && !seal.recoverySeal) await verifyUnsealShares(run, held, seal.threshold);
@@ -158,7 +159,7 @@ async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScr
 }
 
 async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan: SnapshotRestorePlan): Promise<void> {
-  const wait = (isFresh: boolean): Promise<boolean> => waitUntilApplied(run, plan, isFresh);
+  const wait = (isTokenFresh: boolean): Promise<boolean> => waitUntilApplied(run, plan, isTokenFresh);
   let isApplied = isRestorePending(run) && (await wait(false));
   for (let uploads = 0; !isApplied; uploads += 1) {
     if (isRestorePending(run)) {
@@ -194,9 +195,9 @@ function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): P
 
 async function sendSnapshot(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<void> {
   const source = await plan.source(run);
-  const closed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((one) => !isPeerUnsealed(one));
-  if (closed.length > 0 && !isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE)) {
-    const names = closed.map(({ peer }) => peer.name).join(', ');
+  const notUnsealed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((status) => !isPeerUnsealed(status));
+  if (notUnsealed.length > 0 && !isFailedCheckOverridden(run, RAFT_VOTERS_CHECK_CODE)) {
+    const names = notUnsealed.map(({ peer }) => peer.name).join(', ');
     throw new QuorateError('not-ready', `a peer is sealed or unreachable, and would miss the restore: ${names}`, {
       hint: 'Nothing was changed. Start the peer, run quorate unseal, and resume the ceremony.',
     });
@@ -218,14 +219,14 @@ async function sendSnapshot(run: CeremonyContext, plan: SnapshotRestorePlan): Pr
       );
     }
     await recordSending(run, undefined, lockTime);
-    const started = Date.now();
+    const startedAt = Date.now();
     try {
       await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
         uploadSnapshot(run, session, path, source),
       );
     } catch (error) {
       rethrowUnexpected(error);
-      return handleFailedUpload(run, peer, error, Date.now() - started);
+      return handleFailedUpload(run, peer, error, Date.now() - startedAt);
     }
     const [expected, actual] = [{ status: 204 }, { status: 204, digest: source.digest }];
     await run.record({ event: 'request', peer: peer.name, request: `POST ${path}`, expected, actual });
@@ -240,17 +241,17 @@ async function handleFailedUpload(
   elapsedMs: number,
 ): Promise<void> {
   const isOtherSeal = error.message.includes('could not verify hash file');
-  const isCutOff = didUploadTimeOut(error, elapsedMs) && !isNoResponseError(error);
+  const isReadTimeout = didUploadTimeOut(error, elapsedMs) && !isNoResponseError(error);
   if (error.code === 'record-invalid') throw error;
-  if (!isOtherSeal && !isCutOff && error.code !== 'denied')
+  if (!isOtherSeal && !isReadTimeout && error.code !== 'denied')
     return recordAndShowNote(run, `${error.message}. Checking the cluster.`);
   await recordSending(run, error.message);
   if (error.code === 'denied') throw error;
   throw new QuorateError(
     'server-error',
-    isCutOff ? error.message : `the seal of ${peer.name} cannot decrypt the snapshot`,
+    isReadTimeout ? error.message : `the seal of ${peer.name} cannot decrypt the snapshot`,
     {
-      hint: isCutOff
+      hint: isReadTimeout
         ? `Nothing was changed. Set http_read_timeout = "1h" in the listener of ${peer.name}, and resume the ceremony.`
         : 'Nothing was changed. The snapshot needs the seal and key that it was taken with: start empty servers with that seal, and restore it there.',
     },
@@ -259,30 +260,35 @@ async function handleFailedUpload(
 
 /**
  * Waits until the cluster has applied the snapshot.
- * @param isFresh true if the token just worked, so that a denial shows that the snapshot has replaced it.
+ * @param isTokenFresh true if the token just worked, so that a denial shows that the snapshot has replaced it.
  * @returns false if the cluster keeps serving its previous data.
  */
-async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan, isFresh: boolean): Promise<boolean> {
+async function waitUntilApplied(
+  run: CeremonyContext,
+  plan: SnapshotRestorePlan,
+  isTokenFresh: boolean,
+): Promise<boolean> {
   const source = await plan.source(run);
   const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let unchangedSince = Date.now();
   let sealedSince = Date.now();
-  let reportSilenceAt = Date.now() + REPORT_UNREACHABLE_AFTER_MS;
+  let reportUnreachableAt = Date.now() + REPORT_UNREACHABLE_AFTER_MS;
   run.people.say('  waiting until the cluster has applied the snapshot: do not restart any server');
   while (Date.now() < deadline) {
-    const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
-    const active = surveys.find(({ state }) => state === 'active');
-    const state = active === undefined ? undefined : await detectRestoreByLock(run, active.peer, isFresh);
+    const statuses = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
+    const active = statuses.find(({ state }) => state === 'active');
+    const state = active === undefined ? undefined : await detectRestoreByLock(run, active.peer, isTokenFresh);
     if (state === 'applied') return true;
     if (state === undefined) unchangedSince = Date.now();
     else if (Date.now() - unchangedSince > BEGIN_TIMEOUT_MS) return false;
-    if (state === undefined && Date.now() > reportSilenceAt) {
-      reportSilenceAt = Infinity;
-      for (const one of surveys) if (one.state === 'unreachable') run.people.say(describeUnresponsivePeer(one.peer));
+    if (state === undefined && Date.now() > reportUnreachableAt) {
+      reportUnreachableAt = Infinity;
+      for (const status of statuses)
+        if (status.state === 'unreachable') run.people.say(describeUnresponsivePeer(status.peer));
     }
-    const sealed = surveys.filter((one) => one.state === 'sealed');
+    const sealed = statuses.filter((status) => status.state === 'sealed');
     if (active !== undefined || sealed.length === 0) sealedSince = Date.now();
-    const isDown = sealed.length === surveys.length || Date.now() - sealedSince > BEGIN_TIMEOUT_MS;
+    const isDown = sealed.length === statuses.length || Date.now() - sealedSince > BEGIN_TIMEOUT_MS;
     if (isDown && !source.opensItself) {
       await restartPeersWithStaleSealConfig(run, plan, source);
       await unsealRestoredPeers(run, plan, source);
@@ -299,22 +305,22 @@ async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan,
 async function detectRestoreByLock(
   run: CeremonyContext,
   peer: Peer,
-  isFresh: boolean,
+  isTokenFresh: boolean,
 ): Promise<'applied' | 'unchanged' | undefined> {
-  const before = String(findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.facts?.['lock']);
+  const lockTimeAtUpload = String(findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.facts?.['lock']);
   let time: string | undefined;
   try {
     time = await withPeerSession(run, peer, readCeremonyLockTimestamp);
   } catch (error) {
     rethrowUnexpected(error);
     if (error.exit !== EXIT.denied) return undefined;
-    if (isFresh) return 'applied';
+    if (isTokenFresh) return 'applied';
     throw new QuorateError(error.code, error.message, {
       hint: 'The restore may have invalidated these credentials. Resume the ceremony with --login and credentials from before the snapshot.',
     });
   }
-  if (time === before) return 'unchanged';
-  if (time === undefined || Date.parse(time) < Date.parse(before)) return 'applied';
+  if (time === lockTimeAtUpload) return 'unchanged';
+  if (time === undefined || Date.parse(time) < Date.parse(lockTimeAtUpload)) return 'applied';
   throw new QuorateError(
     'outcome-unknown',
     'another ceremony has taken the ceremony lock since the snapshot was uploaded',

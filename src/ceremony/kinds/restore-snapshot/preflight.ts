@@ -36,22 +36,22 @@ export async function runRestorePreflight(
   script: RestoreSnapshotScript,
   run: PreflightContext,
 ): Promise<readonly PreflightFinding[]> {
-  const surveys = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
-  return script['in-place'] ? checkInPlace(script, run, surveys) : checkEmptyPeer(script, run, surveys);
+  const statuses = await fetchClusterStatus(run, STATUS_TIMEOUT_MS);
+  return script['in-place'] ? checkInPlace(script, run, statuses) : checkEmptyPeer(script, run, statuses);
 }
 
 async function checkEmptyPeer(
   script: RestoreSnapshotScript,
   run: PreflightContext,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): Promise<readonly PreflightFinding[]> {
   const peer = selectRestorePeer(run, script);
-  const open = surveys.filter(isPeerUnsealed).map((one) => one.peer.name);
-  if (open.length > 0) {
+  const unsealed = statuses.filter(isPeerUnsealed).map((one) => one.peer.name);
+  if (unsealed.length > 0) {
     return [
       failedCheck(
         'all-sealed',
-        `the cluster is still running (unsealed peers: ${open.join(', ')})`,
+        `the cluster is still running (unsealed peers: ${unsealed.join(', ')})`,
         "To replace the running cluster's data, add --in-place. If it has lost its Raft quorum, stop these servers first.",
       ),
     ];
@@ -59,10 +59,10 @@ async function checkEmptyPeer(
   const choice = await chooseSnapshot(run, script);
   return [
     passedCheck('snapshot', describeChosenSnapshot(choice)),
-    await checkOldClusterStopped(choice.snapshot, run.cluster, surveys),
+    await checkOldClusterStopped(choice.snapshot, run.cluster, statuses),
     ...checkServer(
       choice.snapshot,
-      surveys.find((one) => one.peer === peer && one.state === 'uninitialised'),
+      statuses.find((one) => one.peer === peer && one.state === 'uninitialised'),
     ),
     ...listNotices(choice.snapshot),
   ];
@@ -71,15 +71,15 @@ async function checkEmptyPeer(
 async function checkInPlace(
   script: RestoreSnapshotScript,
   run: PreflightContext,
-  surveys: readonly PeerStatus[],
+  statuses: readonly PeerStatus[],
 ): Promise<readonly PreflightFinding[]> {
-  if (!surveys.some(isPeerUnsealed)) {
+  if (!statuses.some(isPeerUnsealed)) {
     const fix = 'Unseal the cluster first. If that is impossible, or the servers are new, omit --in-place.';
     return [failedCheck('leader', 'no peer is unsealed, so nothing can be restored in place', fix)];
   }
-  const findings = await runAuthenticatedChecks(run, surveys, async (session) => {
-    const reading = await checkCapability(run, session, RAFT_SNAPSHOT_API_PATH, 'read');
-    if (isErrorFinding(reading)) return [reading];
+  const findings = await runAuthenticatedChecks(run, statuses, async (session) => {
+    const readFinding = await checkCapability(run, session, RAFT_SNAPSHOT_API_PATH, 'read');
+    if (isErrorFinding(readFinding)) return [readFinding];
     const live = await fetchCurrentSnapshotMetadata(session, run.signal);
     const choice = await chooseSnapshot(run, script, live);
     const { snapshot } = choice;
@@ -90,7 +90,7 @@ async function checkInPlace(
       ...(await checkRaftVoters(run, session)),
       ...checkServer(
         snapshot,
-        surveys.find(({ peer }) => peer === session.peer),
+        statuses.find(({ peer }) => peer === session.peer),
       ),
       ...(isForced ? [await checkCanStartTemporaryServer(run, snapshot.flavour)] : []),
       ...listNotices(snapshot),
@@ -99,7 +99,7 @@ async function checkInPlace(
         : []),
     ];
   });
-  return [...checkPeersReachable(surveys), ...findings];
+  return [...checkPeersReachable(statuses), ...findings];
 }
 
 /** Reports whether the snapshot may predate a rotation of the unseal shares, in which case every peer seals itself. */
@@ -110,21 +110,21 @@ async function checkCapability(
   run: PreflightContext,
   session: PeerSession,
   path: string,
-  needed: string,
+  capability: string,
 ): Promise<PreflightFinding> {
   const options = { reading: false, signal: run.signal };
-  const missing = await fetchMissingCapabilities(session.inNamespace(''), [[path, needed]], options);
-  if (missing.length === 0) return passedCheck('rights', `the token has the ${needed} capability on ${path}`);
+  const missing = await fetchMissingCapabilities(session.inNamespace(''), [[path, capability]], options);
+  if (missing.length === 0) return passedCheck('rights', `the token has the ${capability} capability on ${path}`);
   return failedCheck(
     'rights',
-    `the token lacks the ${needed} capability on ${path}`,
+    `the token lacks the ${capability} capability on ${path}`,
     "Use an administrator's token with --login token, or have custodians grant the missing capability as docs/snapshots.md shows.",
   );
 }
 
-function checkServer(snapshot: SnapshotFile, survey: PeerStatus | undefined): readonly PreflightFinding[] {
-  if (survey?.seal === undefined) return [];
-  const { peer, seal } = survey;
+function checkServer(snapshot: SnapshotFile, status: PeerStatus | undefined): readonly PreflightFinding[] {
+  if (status?.seal === undefined) return [];
+  const { peer, seal } = status;
   const writer = `${SERVER_PRODUCT_NAMES[snapshot.flavour]} ${snapshot.version ?? ''}`.trim();
   const isOlder = seal.version !== '' && compareVersions(seal.version, snapshot.version ?? '') < 0;
   const findings: PreflightFinding[] = [];
@@ -155,12 +155,13 @@ function checkServer(snapshot: SnapshotFile, survey: PeerStatus | undefined): re
 }
 
 function listNotices({ taken, size }: SnapshotFile): readonly PreflightFinding[] {
-  const timeout = 'Servers abort an upload after 30 s. On a slow link, set http_read_timeout = "1h" in the listener.';
+  const timeoutNotice =
+    'Servers abort an upload after 30 s. On a slow link, set http_read_timeout = "1h" in the listener.';
   return [
     preflightNotice(
       'loss',
       `Everything written after ${formatUtcMinute(taken)} UTC will be missing from the restored cluster.`,
     ),
-    ...(size > LARGE_SNAPSHOT_BYTES ? [preflightNotice('upload', timeout)] : []),
+    ...(size > LARGE_SNAPSHOT_BYTES ? [preflightNotice('upload', timeoutNotice)] : []),
   ];
 }

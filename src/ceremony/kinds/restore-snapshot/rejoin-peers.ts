@@ -36,7 +36,7 @@ function waitForAll(
   const polling = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   return pollUntil(
     () => fetchStatuses(run, peers),
-    (surveys) => surveys.every(isReady),
+    (statuses) => statuses.every(isReady),
     polling,
   );
 }
@@ -64,12 +64,12 @@ export function rejoinRaftPeersStep(
           await recordAndShowNote(run, `${peer.name} joins ${active.name}`);
       }
       await unsealRestoredPeers(run, plan, source);
-      const surveys = await run.people.progress('waiting until all peers are unsealed', () =>
+      const statuses = await run.people.progress('waiting until all peers are unsealed', () =>
         waitForAll(run, peers, isPeerUnsealed),
       );
-      const closed = surveys.filter((one) => !isPeerUnsealed(one));
-      if (closed.length > 0)
-        throw peersNotReadyError(closed.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))));
+      const notUnsealed = statuses.filter((one) => !isPeerUnsealed(one));
+      if (notUnsealed.length > 0)
+        throw peersNotReadyError(notUnsealed.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))));
       const { behind } = await run.people.progress('waiting until all peers have caught up', () =>
         waitForReplication(run, peers),
       );
@@ -108,8 +108,8 @@ export async function restartPeersWithStaleSealConfig(
   for (const { peer } of (await fetchStatuses(run, run.cluster.peers)).filter(isOutdated)) {
     const isBack = async (): Promise<boolean> =>
       (await fetchStatuses(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
-    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
+    const instruction = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    await requestPeerRestart(run, peer, instruction, { isBack, command: plan.restartCommand });
     const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
     if (after?.seal === undefined) throw peersNotReadyError([`${peer.name} is unreachable after its restart`]);
     if (isOutdated(after))
@@ -128,15 +128,15 @@ export async function unsealRestoredPeers(
   );
   if (source.opensItself || sealed.length === 0) return;
   const { set } = source;
-  const held = run.remote === undefined ? plan.held : undefined;
-  if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
+  const shares = run.remote === undefined ? plan.held : undefined;
+  if (shares !== undefined) await collectSnapshotShares(run, shares, set, source.quorum?.threshold ?? 0);
   const refused: CeremonyContext['people']['refused'] = (error) =>
     isQuorateError(error, 'shares-wrong')
       ? Promise.reject(missedRestoreError(error.message))
       : run.people.refused(error);
-  const options = held === undefined ? { set } : { set, kept: held.list };
-  const left = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
-  if (left.length > 0) throw peersNotReadyError(left.map(({ peer, why }) => prefixWithPeerName(peer, why)));
+  const options = shares === undefined ? { set } : { set, kept: shares.list };
+  const failures = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
+  if (failures.length > 0) throw peersNotReadyError(failures.map(({ peer, why }) => prefixWithPeerName(peer, why)));
 }
 
 function missedRestoreError(evidence: string): QuorateError {

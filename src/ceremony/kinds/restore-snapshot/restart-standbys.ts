@@ -48,8 +48,8 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
         await assertQuorumWithoutPeer(run, peer);
         if ((await requireActivePeer(run)) === peer) continue;
         const baseline = await recordPeerStopping(run, peer, seal);
-        const say = `Restart the server of ${peer.name}, and no other.`;
-        await requestPeerRestart(run, peer, say, { command: plan.restartCommand });
+        const instruction = `Restart the server of ${peer.name}, and no other.`;
+        await requestPeerRestart(run, peer, instruction, { command: plan.restartCommand });
         const script = { 'timeout-seconds': DEFAULT_RESTART_TIMEOUT_SECONDS };
         await unsealRestartedPeer(overrideCeremonyContext(run, omitUndefined({ roster })), peer, {
           script,
@@ -63,8 +63,8 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
 
 /** Reports whether this ceremony unsealed the peer after the upload, which reloaded its mounts and policies. */
 function wasUnsealedAfterUpload({ events }: CeremonyContext, { name, unsealPath }: Peer): boolean {
-  const upload = events.findLastIndex((one) => one.event === 'check' && one.code === SNAPSHOT_UPLOAD_CHECK);
-  return filterRecordLines(events.slice(upload), 'share.accepted').some(
+  const uploadIndex = events.findLastIndex((one) => one.event === 'check' && one.code === SNAPSHOT_UPLOAD_CHECK);
+  return filterRecordLines(events.slice(uploadIndex), 'share.accepted').some(
     ({ peer, request }) => peer === name && request.endsWith(unsealPath),
   );
 }

@@ -12,9 +12,9 @@ const REQUEST_TIMEOUT_MS = 10_000;
  */
 export async function readCeremonyLockTimestamp(session: PeerSession): Promise<string | undefined> {
   const path = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
-  const reply = await session.inNamespace('').request('GET', path, undefined, { timeout: REQUEST_TIMEOUT_MS });
-  if (reply.status === 404) return undefined;
-  const { metadata } = getResponseData(requireSuccessStatus(session.peer.name, 'GET', path, reply));
+  const response = await session.inNamespace('').request('GET', path, undefined, { timeout: REQUEST_TIMEOUT_MS });
+  if (response.status === 404) return undefined;
+  const { metadata } = getResponseData(requireSuccessStatus(session.peer.name, 'GET', path, response));
   const time = isRecord(metadata) ? metadata['created_time'] : undefined;
   return typeof time === 'string' ? time : undefined;
 }

@@ -11,7 +11,7 @@ import {
   type ThresholdAndShareCount,
 } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/collect-snapshot-shares.ts';
-import { chooseTemporaryInitShareCount } from '../../snapshot/init-before-restore.ts';
+import { chooseTemporaryShareCount } from '../../snapshot/init-before-restore.ts';
 import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
@@ -26,10 +26,13 @@ const MAX_PROMPTS = 5;
 
 /**
  * Restarts the peer, the only way to drop the temporary key from its memory (OpenBao 2.7.2 keeps its seal status until
- * then). Repeats the `bringBack` steps if the peer comes back with the temporary data: a record from an earlier quorate
+ * then). Repeats the `restoreSteps` steps if the peer comes back with the temporary data: a record from an earlier quorate
  * version may show a restore that was never applied.
  */
-export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
+export function restartRestoredPeerStep(
+  plan: SnapshotRestorePlan,
+  restoreSteps: readonly CeremonyStep[],
+): CeremonyStep {
   return {
     id: 'restart',
     title: "restart the peer, which then auto-unseals or waits for the snapshot's shares",
@@ -39,13 +42,13 @@ export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: re
       const peer = selectRestorePeer(run, plan);
       const source = await plan.source(run);
       const quorum = source.opensItself ? undefined : source.quorum;
-      const isOld = (): Promise<boolean> =>
+      const restartAndCheck = (): Promise<boolean> =>
         quorum === undefined ? restartAndCheckClusterId(run, plan) : restartAndCheckSeal(run, plan, quorum);
-      while (!(await isOld())) {
+      while (!(await restartAndCheck())) {
         const finding = `${peer.name} was restarted before it had applied the snapshot`;
         await recordRestoreResult(run, false, finding);
         run.people.say(`  ${finding}. Nothing is lost. Restoring the snapshot again.`);
-        for (const step of bringBack) await step.run(run);
+        for (const step of restoreSteps) await step.run(run);
       }
       await run.record({
         event: 'check',
@@ -86,29 +89,36 @@ async function restartAndCheckSeal(
   quorum: ThresholdAndShareCount,
 ): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
-  let why = await describeSealMismatch(run, peer, quorum);
-  for (let asked = 0; why !== undefined; asked += 1) {
-    if (asked === MAX_PROMPTS) {
-      throw new QuorateError('not-ready', why, {
+  let mismatch = await describeSealMismatch(run, peer, quorum);
+  for (let prompts = 0; mismatch !== undefined; prompts += 1) {
+    if (prompts === MAX_PROMPTS) {
+      throw new QuorateError('not-ready', mismatch, {
         hint: 'Restart the peer with the restored data, then resume the ceremony.',
       });
     }
-    if (asked > 0) run.people.say(`  ${why}.`);
-    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    if (prompts > 0) run.people.say(`  ${mismatch}.`);
+    const instruction = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
     const isBack = async (): Promise<boolean> => (await describeSealMismatch(run, peer, quorum)) === undefined;
-    await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
+    await requestPeerRestart(run, peer, instruction, { isBack, command: plan.restartCommand });
     const seal = await waitForSealStatus(run, peer);
-    const size = chooseTemporaryInitShareCount(quorum);
-    if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
-    why = await describeSealMismatch(run, peer, quorum);
+    const temporaryShareCount = chooseTemporaryShareCount(quorum);
+    if (
+      seal?.sealed === true &&
+      seal.initialised &&
+      seal.shares === temporaryShareCount &&
+      seal.threshold === temporaryShareCount
+    )
+      return false;
+    mismatch = await describeSealMismatch(run, peer, quorum);
   }
   return true;
 }
 
 /** Returns the peer's seal status as soon as it responds, or undefined after the timeout. */
 function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<SealStatus | undefined> {
-  const look = (): Promise<SealStatus | undefined> => tryFetchSealStatus(peer, { signal, timeout: STATUS_TIMEOUT_MS });
-  return pollUntil(look, (seal) => seal !== undefined, {
+  const fetchStatus = (): Promise<SealStatus | undefined> =>
+    tryFetchSealStatus(peer, { signal, timeout: STATUS_TIMEOUT_MS });
+  return pollUntil(fetchStatus, (seal) => seal !== undefined, {
     timeoutMs: START_TIMEOUT_MS,
     intervalMs: POLL_INTERVAL_MS,
     signal,
@@ -142,12 +152,16 @@ export function unsealRestoredPeerStep(plan: SnapshotRestorePlan): CeremonyStep 
       const seal = await peer.sealStatus({ signal: run.signal });
       if (!seal.sealed) return;
       const { set } = source;
-      const held = run.remote === undefined ? plan.held : undefined;
-      if (held !== undefined) await collectSnapshotShares(run, held, set, seal.threshold);
-      const [still] = await unsealPeers(run, [{ peer, seal }], held === undefined ? { set } : { set, kept: held.list });
-      if (still === undefined)
+      const shares = run.remote === undefined ? plan.held : undefined;
+      if (shares !== undefined) await collectSnapshotShares(run, shares, set, seal.threshold);
+      const [failure] = await unsealPeers(
+        run,
+        [{ peer, seal }],
+        shares === undefined ? { set } : { set, kept: shares.list },
+      );
+      if (failure === undefined)
         return recordSnapshotDecrypted(run, set, `the snapshot's shares have unsealed ${peer.name}`);
-      throw new QuorateError('not-ready', `${still.peer}: ${still.why}`, {
+      throw new QuorateError('not-ready', `${failure.peer}: ${failure.why}`, {
         hint: 'Resume the ceremony with more of the shares that were valid when the snapshot was taken.',
       });
     },

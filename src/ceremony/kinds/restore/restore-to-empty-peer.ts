@@ -9,7 +9,7 @@ import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
   type TemporaryCluster,
   type TemporaryInitKeys,
-  chooseTemporaryInitShareCount,
+  chooseTemporaryShareCount,
 } from '../../snapshot/init-before-restore.ts';
 import { FORCE_RESTORE_API_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
@@ -47,10 +47,10 @@ export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
       if (plan.allowsNewServers && (await describeEmptyPeerProblem(run, plan)) === undefined)
         return recordEmpty(run, peer);
       if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, OLD_DATA_FIELD))) {
-        const say =
+        const instruction =
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
           'copy of what was written since the snapshot.';
-        await performManualStep(run, say, { fields: [OLD_DATA_FIELD], task: { action: 'set-data-aside' } });
+        await performManualStep(run, instruction, { fields: [OLD_DATA_FIELD], task: { action: 'set-data-aside' } });
       }
       if (filterRecordLines(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
         run.people.say(`  ${peer.name} holds only temporary data from the interrupted attempt, which can be deleted.`);
@@ -81,26 +81,26 @@ function formatSnapshotSize({ size }: SnapshotToRestore): string {
 async function describeEmptyPeerProblem(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
   const peer = selectRestorePeer(run, plan);
   const { opensItself } = await plan.source(run);
-  const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
-  const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
-  const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
+  const allowedStates = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
+  const statuses = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
+  const others = statuses.filter((one) => one.peer !== peer && !allowedStates.includes(one.state));
   if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} is still running`;
-  const own = surveys.find((one) => one.peer === peer);
-  if (own?.state === 'uninitialised') {
-    const wanted = opensItself ? 'auto-unseal' : 'shamir';
-    return (own.seal?.type !== 'shamir') === opensItself
+  const targetStatus = statuses.find((one) => one.peer === peer);
+  if (targetStatus?.state === 'uninitialised') {
+    const expectedSeal = opensItself ? 'auto-unseal' : 'shamir';
+    return (targetStatus.seal?.type !== 'shamir') === opensItself
       ? undefined
-      : `${peer.name} has a different seal type than the snapshot (${wanted})`;
+      : `${peer.name} has a different seal type than the snapshot (${expectedSeal})`;
   }
-  return own?.state === 'unreachable'
+  return targetStatus?.state === 'unreachable'
     ? `${peer.name} is unreachable`
-    : `${peer.name} is initialised (${own?.state ?? 'unknown'}): its data folder was not empty`;
+    : `${peer.name} is initialised (${targetStatus?.state ?? 'unknown'}): its data folder was not empty`;
 }
 
 /** Initialises a temporary cluster, because only an initialised server accepts a snapshot. */
 export function initialiseEmptyPeerStep(
   plan: SnapshotRestorePlan,
-  throwaway: TemporaryCluster,
+  temporaryCluster: TemporaryCluster,
   check?: (run: CeremonyContext) => Promise<void>,
 ): CeremonyStep {
   return {
@@ -112,8 +112,8 @@ export function initialiseEmptyPeerStep(
       const peer = selectRestorePeer(run, plan);
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
-      const size = chooseTemporaryInitShareCount(quorum);
-      await throwaway.initialise(run, peer, { size, opensItself });
+      const size = chooseTemporaryShareCount(quorum);
+      await temporaryCluster.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
       if (opensItself) await assertNoPeerJoined(run, peer);
@@ -129,13 +129,13 @@ export function initialiseEmptyPeerStep(
  */
 async function assertNoPeerJoined(run: CeremonyContext, peer: Peer): Promise<void> {
   const others = run.cluster.peers.filter((one) => one !== peer);
-  const listAnswering = async (): Promise<readonly PeerStatus[]> => {
-    const surveys = await fetchPeerStatuses(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
-    return surveys.filter(({ state }) => state !== 'unreachable');
+  const listReachable = async (): Promise<readonly PeerStatus[]> => {
+    const statuses = await fetchPeerStatuses(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+    return statuses.filter(({ state }) => state !== 'unreachable');
   };
-  const isSettled = (surveys: readonly PeerStatus[]): boolean => surveys.length === 0 || surveys.some(hasData);
+  const isSettled = (statuses: readonly PeerStatus[]): boolean => statuses.length === 0 || statuses.some(hasData);
   const polling = { timeoutMs: RETRY_JOIN_WAIT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
-  const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
+  const joined = (await pollUntil(listReachable, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
   throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} automatically, before the restore`, {
     hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,
@@ -145,26 +145,26 @@ async function assertNoPeerJoined(run: CeremonyContext, peer: Peer): Promise<voi
 const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
 /** Force-restores the snapshot, which replaces all the peer's data, including its seal configuration. */
-export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: TemporaryCluster): CeremonyStep {
+export function forceRestoreStep(plan: SnapshotRestorePlan, temporaryCluster: TemporaryCluster): CeremonyStep {
   return {
     id: 'restore',
     title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
     who: 'administrator',
     done: isSnapshotRestored,
     async run(run) {
-      const { held } = throwaway;
+      const { held } = temporaryCluster;
       if (held === undefined)
         throw new QuorateError('bug', 'no empty peer has been initialised to receive the snapshot');
       try {
         const peer = selectRestorePeer(run, plan);
         const source = await plan.source(run);
-        for (let tries = 1; ; tries += 1) {
+        for (let uploads = 1; ; uploads += 1) {
           await sendSnapshot(run, peer, source, held);
           const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
           if (await run.people.progress(title, () => waitForSnapshotApplied(run, peer, held))) break;
           const finding = `${peer.name} accepted the snapshot but did not apply it: it was restarted too early, or its log shows the reason`;
           await recordAndShowNote(run, finding);
-          if (tries === MAX_UPLOADS) {
+          if (uploads === MAX_UPLOADS) {
             throw new QuorateError('not-ready', `${peer.name} has not applied the snapshot`, {
               hint: "Check the peer's log and free disk space. Then resume the ceremony, which starts again with an empty data folder.",
             });
@@ -173,7 +173,7 @@ export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: Temporary
         }
         await recordRestoreResult(run, true, `${peer.name} has applied the snapshot of ${source.taken}`);
       } finally {
-        throwaway.close();
+        temporaryCluster.close();
       }
     },
   };
@@ -185,10 +185,10 @@ async function sendSnapshot(
   source: SnapshotToRestore,
   { session }: TemporaryInitKeys,
 ): Promise<void> {
-  const start = Date.now();
+  const startedAt = Date.now();
   await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
     uploadSnapshot(run, session, FORCE_RESTORE_API_PATH, source).catch(async (error: unknown) => {
-      throw await uploadFailedError(run, peer, error, Date.now() - start);
+      throw await uploadFailedError(run, peer, error, Date.now() - startedAt);
     }),
   );
   const { digest, size } = source;
@@ -197,13 +197,18 @@ async function sendSnapshot(
 }
 
 /** Returns the error for a failed upload. Starting over is always safe: the peer holds only temporary data. */
-async function uploadFailedError(run: CeremonyContext, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
+async function uploadFailedError(
+  run: CeremonyContext,
+  peer: Peer,
+  error: unknown,
+  elapsedMs: number,
+): Promise<unknown> {
   if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
   const { state } = await fetchPeerStatus(peer, { signal: run.signal });
-  const again = `resume the ceremony, which starts again with an empty data folder on ${peer.name}.`;
+  const resumeHint = `resume the ceremony, which starts again with an empty data folder on ${peer.name}.`;
   return new QuorateError(error.code, `${error.message}; the peer is ${state}`.slice(0, 390), {
-    hint: didUploadTimeOut(error, lasted)
-      ? `The upload took longer than the listener's http_read_timeout (30s by default). Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
-      : `Nothing is lost: ${again}`,
+    hint: didUploadTimeOut(error, elapsedMs)
+      ? `The upload took longer than the listener's http_read_timeout (30s by default). Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${resumeHint}`
+      : `Nothing is lost: ${resumeHint}`,
   });
 }

@@ -8,15 +8,20 @@ import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } 
  * Returns the steps that restore a snapshot to one empty peer and unseal it.
  * @param check runs before the peer is initialised, and may throw to stop the restore.
  */
-export function restoreToEmptyPeerSteps(
+export function createEmptyPeerRestoreSteps(
   plan: SnapshotRestorePlan,
   check?: (run: CeremonyContext) => Promise<void>,
 ): readonly CeremonyStep[] {
-  const throwaway = new TemporaryCluster();
-  const load = [
+  const temporaryCluster = new TemporaryCluster();
+  const loadSteps = [
     startEmptyPeerStep(plan),
-    initialiseEmptyPeerStep(plan, throwaway, check),
-    forceRestoreStep(plan, throwaway),
+    initialiseEmptyPeerStep(plan, temporaryCluster, check),
+    forceRestoreStep(plan, temporaryCluster),
   ];
-  return [...load, restartRestoredPeerStep(plan, load), unsealRestoredPeerStep(plan), verifyClusterIdStep(plan)];
+  return [
+    ...loadSteps,
+    restartRestoredPeerStep(plan, loadSteps),
+    unsealRestoredPeerStep(plan),
+    verifyClusterIdStep(plan),
+  ];
 }

@@ -29,22 +29,22 @@ export async function runUnauthenticatedPreflight(
   const problem = await tryLogin(run, active);
   if (problem === undefined) return undefined;
   const { error, isLoggedIn } = problem;
-  const refuse = (hint: string): PreflightFinding[] | undefined =>
+  const failLoginCheck = (hint: string): PreflightFinding[] | undefined =>
     isLoggedIn ? undefined : [failedCheck('login', error.message, hint)];
-  const fixLogin = error.hint ?? 'Correct the auth settings in quorate.yaml.';
-  if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'rate-limited') return refuse(fixLogin);
+  const loginHint = error.hint ?? 'Correct the auth settings in quorate.yaml.';
+  if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'rate-limited') return failLoginCheck(loginHint);
   const session = await findUnauthenticatedSession(run, active);
   if (session === undefined) {
-    const allow = `${await explainEnablingUnauthenticatedAccess(active)} Then run this command again.`;
-    const closed = failedCheck(
+    const enableHint = `${await explainEnablingUnauthenticatedAccess(active)} Then run this command again.`;
+    const noAccessFinding = failedCheck(
       'login',
       'no peer allows unauthenticated root token generation',
-      `If you cannot log in at all: ${allow}`,
+      `If you cannot log in at all: ${enableHint}`,
     );
-    return isLoggedIn ? undefined : [failedCheck('login', error.message, fixLogin), closed];
+    return isLoggedIn ? undefined : [failedCheck('login', error.message, loginHint), noAccessFinding];
   }
   if (run.remote !== undefined && !(await allowsUnauthenticatedAccess(active, 'generate-root', run.signal))) {
-    return refuse(
+    return failLoginCheck(
       'Omit --remote: on this server, remote custodians need tickets (Vault tokens for one operation), and issuing them requires authentication.',
     );
   }

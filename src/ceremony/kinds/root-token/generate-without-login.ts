@@ -25,7 +25,7 @@ import {
 import { generateRootToken } from '../../root-generation/generate.ts';
 import {
   getPreexistingRootTokenAccessors,
-  isFinalGenerateRootShareEvent,
+  isFinalShareEvent,
   recordPreexistingRootTokens,
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
@@ -57,9 +57,9 @@ export async function recordServerTime(run: CeremonyContext): Promise<void> {
 
 /** Reports whether the latest root token was used to count the others after the plan, and was then revoked. */
 export function isUnauthenticatedRootGenerationDone({ events }: Pick<CeremonyContext, 'events'>): boolean {
-  const counted = events.findLastIndex((one) => one.event === 'check' && one.code === ROOT_TOKENS_CHECK_CODE);
-  const revoked = events.findLastIndex(({ event }) => event === 'token.revoked');
-  return events.findLastIndex(isFinalGenerateRootShareEvent) < counted && counted < revoked;
+  const countIndex = events.findLastIndex((one) => one.event === 'check' && one.code === ROOT_TOKENS_CHECK_CODE);
+  const revocationIndex = events.findLastIndex(({ event }) => event === 'token.revoked');
+  return events.findLastIndex(isFinalShareEvent) < countIndex && countIndex < revocationIndex;
 }
 
 /** Generates a root token, applies the plan with it, and revokes it. */
@@ -96,14 +96,14 @@ async function useToken(
   for (const nonce of run.events.flatMap((event) => getStartedKeyOperationNonce(event, 'root-token') ?? [])) {
     await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
   }
-  const before = await countRootTokensAndRevokeLost(run, session, accessor);
+  const preexisting = await countRootTokensAndRevokeLost(run, session, accessor);
   await acquireLockIfMounted(run, session);
   if (!isRootTokenPlanApplied(run, plan)) {
     await assertPlanMatchesServer(run, session, plan);
     await applyRootTokenPlan(run, session, plan);
   }
-  const alive = await revokeUnexpectedRootTokens(run, session, new Set([...before, accessor]));
-  await recordRootTokenCount(run, { before: before.size, left: alive - 1 });
+  const validCount = await revokeUnexpectedRootTokens(run, session, new Set([...preexisting, accessor]));
+  await recordRootTokenCount(run, { before: preexisting.size, left: validCount - 1 });
 }
 
 /**
@@ -113,22 +113,24 @@ async function useToken(
 async function countRootTokensAndRevokeLost(
   run: CeremonyContext,
   session: PeerSession,
-  own: string,
+  currentAccessor: string,
 ): Promise<ReadonlySet<string>> {
-  const others = (await listRootTokens(session, run.signal)).filter(({ accessor }) => accessor !== own);
-  const since = Number(findRecordedChecks(run.events, SERVER_TIME_CHECK)[0]?.facts?.['seconds']) * 1000;
-  const counted = getPreexistingRootTokenAccessors(run);
+  const others = (await listRootTokens(session, run.signal)).filter(({ accessor }) => accessor !== currentAccessor);
+  const sinceMs = Number(findRecordedChecks(run.events, SERVER_TIME_CHECK)[0]?.facts?.['seconds']) * 1000;
+  const recordedAccessors = getPreexistingRootTokenAccessors(run);
   // One of the unexplained final shares generated the token in use.
   const lost =
     countUnexplainedShares(run.events) > 1
-      ? others.filter((one) => one.generated && one.made.getTime() >= since && counted?.has(one.accessor) !== true)
+      ? others.filter(
+          (one) => one.generated && one.made.getTime() >= sinceMs && recordedAccessors?.has(one.accessor) !== true,
+        )
       : [];
   const earlier = others.filter((one) => !lost.includes(one));
-  if (counted === undefined) await recordPreexistingRootTokens(run, earlier);
+  if (recordedAccessors === undefined) await recordPreexistingRootTokens(run, earlier);
   // If there are several, `revokeUnexpectedRootTokens` prompts for each.
-  const [only, ...more] = lost;
-  if (only !== undefined && more.length === 0) await revokeLostRootToken(run, session, only.accessor);
-  return counted ?? new Set(earlier.map(({ accessor }) => accessor));
+  const [lostToken, ...otherLost] = lost;
+  if (lostToken !== undefined && otherLost.length === 0) await revokeLostRootToken(run, session, lostToken.accessor);
+  return recordedAccessors ?? new Set(earlier.map(({ accessor }) => accessor));
 }
 
 /** Counts the final shares whose outcome is unknown: neither rejected nor followed by a token revocation. */
@@ -136,12 +138,13 @@ function countUnexplainedShares(events: readonly RecordLine[]): number {
   let count = 0;
   // A refusal or a cancellation explains only a share of the same attempt.
   let isPending = false;
-  for (const one of events) {
-    const isVoid = one.event === 'last-share.void' || (one.event === 'share.refused' && one.reason === 'shares-wrong');
-    if (isFinalGenerateRootShareEvent(one)) count += 1;
-    else if (one.event === 'token.revoked' || (isVoid && isPending)) count = Math.max(0, count - 1);
-    else if (one.event !== 'operation.starting') continue;
-    isPending = isFinalGenerateRootShareEvent(one);
+  for (const event of events) {
+    const isVoid =
+      event.event === 'last-share.void' || (event.event === 'share.refused' && event.reason === 'shares-wrong');
+    if (isFinalShareEvent(event)) count += 1;
+    else if (event.event === 'token.revoked' || (isVoid && isPending)) count = Math.max(0, count - 1);
+    else if (event.event !== 'operation.starting') continue;
+    isPending = isFinalShareEvent(event);
   }
   return count;
 }

@@ -16,23 +16,23 @@ const MULTI_HSM_HINT =
  * @returns the name of the tested peer.
  * @throws QuorateError `preflight-failed` if the seal fails or cannot be tested.
  */
-export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<string> {
-  const active = surveys.find(({ state }) => state === 'active');
+export async function assertAutoUnsealWorks(run: CeremonyContext, statuses: readonly PeerStatus[]): Promise<string> {
+  const active = statuses.find(({ state }) => state === 'active');
   if (active === undefined) throw sealUntestedError('there is no active node');
   const { peer, seal } = active;
   const storage = seal?.storageType ?? '';
   if (storage !== '' && storage !== 'raft')
     throw sealUntestedError(`the test needs Raft storage, and this is ${storage}`);
-  const trial = await testSealOnPeer(run, peer);
-  if (trial.result === 'encrypts') return peer.name;
-  if (trial.result === 'unknown') throw sealUntestedError(trial.why);
+  const sealTest = await testSealOnPeer(run, peer);
+  if (sealTest.result === 'encrypts') return peer.name;
+  if (sealTest.result === 'unknown') throw sealUntestedError(sealTest.why);
   const risk =
     seal?.type === 'quorate-kms'
       ? `${MULTI_HSM_HINT} If too few HSMs respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster anyway`
       : `${AUTO_UNSEAL_FAILURE_HINT} To seal the cluster at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
-    `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
+    `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${sealTest.why}`,
     { hint: `${risk}: ${OVERRIDE_COMMAND}` },
   );
 }
@@ -45,8 +45,12 @@ function testSealOnPeer(run: CeremonyContext, peer: Peer): ReturnType<typeof tes
   });
 }
 
-function sealUntestedError(why: string): QuorateError {
-  return new QuorateError('preflight-failed', `nothing was sealed, because auto-unseal could not be tested: ${why}`, {
-    hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE_COMMAND}`,
-  });
+function sealUntestedError(reason: string): QuorateError {
+  return new QuorateError(
+    'preflight-failed',
+    `nothing was sealed, because auto-unseal could not be tested: ${reason}`,
+    {
+      hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE_COMMAND}`,
+    },
+  );
 }

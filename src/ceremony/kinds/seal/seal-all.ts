@@ -42,42 +42,43 @@ export async function logInToAllPeers(run: CeremonyContext): Promise<ReadonlyMap
  * too few peers remain to elect it.
  */
 export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<Peer, PeerSession>): Promise<void> {
-  let [openBefore, sealedOneAt] = [Infinity, Date.now()];
-  const why = new Map<string, string>();
+  let [lastUnsealedCount, lastProgressAt] = [Infinity, Date.now()];
+  const failureByPeer = new Map<string, string>();
   for (;;) {
-    const surveys = await fetchSealStates(run);
-    const open = surveys.filter(isPeerUnsealed);
-    const standbysFirst = open.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
+    const statuses = await fetchSealStates(run);
+    const unsealed = statuses.filter(isPeerUnsealed);
+    const standbysFirst = unsealed.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
     for (const { peer } of standbysFirst) {
       const session = sessions.get(peer);
-      const refusal = session === undefined ? 'could not log in to this peer' : await sealPeer(run, session);
-      if (refusal !== undefined) why.set(peer.name, refusal);
+      const failure = session === undefined ? 'could not log in to this peer' : await sealPeer(run, session);
+      if (failure !== undefined) failureByPeer.set(peer.name, failure);
     }
     const after = await fetchSealStates(run);
-    const left = after.filter(isPeerUnsealed);
-    if (left.length === 0) {
+    const stillUnsealed = after.filter(isPeerUnsealed);
+    if (stillUnsealed.length === 0) {
       await recordPeers(
         run,
         after.map(({ peer, state }) => ({ peer: peer.name, state })),
       );
       return;
     }
-    if (left.length < openBefore) [openBefore, sealedOneAt] = [left.length, Date.now()];
-    const reasons = left.map(({ peer }) => ({
+    if (stillUnsealed.length < lastUnsealedCount)
+      [lastUnsealedCount, lastProgressAt] = [stillUnsealed.length, Date.now()];
+    const reasons = stillUnsealed.map(({ peer }) => ({
       peer: peer.name,
-      why: why.get(peer.name) ?? 'accepted the seal request, but is still unsealed',
+      why: failureByPeer.get(peer.name) ?? 'accepted the seal request, but is still unsealed',
     }));
-    const isVault = left.every(({ seal }) => seal?.flavour === 'vault');
-    const isLate = Date.now() - sealedOneAt > (isVault ? VAULT_SEAL_TIMEOUT_MS : OPENBAO_SEAL_TIMEOUT_MS);
+    const isVault = stillUnsealed.every(({ seal }) => seal?.flavour === 'vault');
+    const isTimedOut = Date.now() - lastProgressAt > (isVault ? VAULT_SEAL_TIMEOUT_MS : OPENBAO_SEAL_TIMEOUT_MS);
     if (
       isVault &&
-      left.every(({ state }) => state === 'standby') &&
-      (isLate || left.length <= countStandbysThatCannotBeSealed(after))
+      stillUnsealed.every(({ state }) => state === 'standby') &&
+      (isTimedOut || stillUnsealed.length <= countStandbysThatCannotBeSealed(after))
     ) {
-      await promptToStopStandbys(run, left).catch((error: unknown) => {
+      await promptToStopStandbys(run, stillUnsealed).catch((error: unknown) => {
         throw isQuorateError(error, 'terminal-needed') ? stillUnsealedError(reasons) : error;
       });
-    } else if (isLate) {
+    } else if (isTimedOut) {
       throw stillUnsealedError(reasons);
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -88,20 +89,20 @@ export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<P
  * Fetches the peers' states, falling back to the seal status: health and leader requests may fail during an election.
  */
 async function fetchSealStates(run: CeremonyContext): Promise<readonly PeerStatus[]> {
-  const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
+  const statuses = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
   return Promise.all(
-    surveys.map(async (survey): Promise<PeerStatus> => {
-      if (survey.fault?.code !== 'server-error') return survey;
-      const seal = await tryFetchSealStatus(survey.peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
-      return seal === undefined ? survey : { peer: survey.peer, seal, state: seal.sealed ? 'sealed' : 'standby' };
+    statuses.map(async (status): Promise<PeerStatus> => {
+      if (status.fault?.code !== 'server-error') return status;
+      const seal = await tryFetchSealStatus(status.peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+      return seal === undefined ? status : { peer: status.peer, seal, state: seal.sealed ? 'sealed' : 'standby' };
     }),
   );
 }
 
 /** Counts the peers that the API cannot seal: on Vault with Raft, the standbys left after a majority is sealed. */
-export function countStandbysThatCannotBeSealed(surveys: readonly PeerStatus[]): number {
-  const isVaultOnRaft = surveys.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
-  return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
+export function countStandbysThatCannotBeSealed(statuses: readonly PeerStatus[]): number {
+  const isVaultOnRaft = statuses.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
+  return isVaultOnRaft ? Math.floor(statuses.length / 2) : 0;
 }
 
 async function promptToStopStandbys(run: CeremonyContext, standbys: readonly PeerStatus[]): Promise<void> {
@@ -140,27 +141,27 @@ async function sealPeer(run: CeremonyContext, session: PeerSession): Promise<str
 }
 
 async function recordPeers(run: CeremonyContext, peers: readonly { peer: string; state: string }[]): Promise<void> {
-  const mute = peers.filter(({ state }) => state === 'unreachable');
+  const unreachable = peers.filter(({ state }) => state === 'unreachable');
   await run.record({
     event: 'check',
     code: 'sealed',
-    ok: mute.length === 0,
+    ok: unreachable.length === 0,
     finding: peers
       .map(({ peer, state }) => `${peer}: ${state}`)
       .join(', ')
       .slice(0, 390),
   });
-  if (mute.length === 0) return;
-  const names = mute.map(({ peer }) => peer).join(', ');
+  if (unreachable.length === 0) return;
+  const names = unreachable.map(({ peer }) => peer).join(', ');
   run.people.say(`${names}: unreachable, and may still be unsealed. Stop the server process.`);
 }
 
 /**
  * A full audit disk also blocks sealing (OpenBao 2.7.2: 500 `failed to audit request`); only stopping the server helps.
  */
-function stillUnsealedError(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
-  const named = left.map(({ peer, why }) => `${peer} (${why})`).join('; ');
-  return new QuorateError('not-ready', `not sealed: ${named}`.slice(0, 390), {
+function stillUnsealedError(failures: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
+  const details = failures.map(({ peer, why }) => `${peer} (${why})`).join('; ');
+  return new QuorateError('not-ready', `not sealed: ${details}`.slice(0, 390), {
     hint:
       'In an emergency, stop the server process on that machine (systemctl stop, or kill -9). It is sealed when it ' +
       'starts again; with auto-unseal, leave it stopped. The API cannot seal a server that cannot write its audit log, or a HashiCorp Vault standby.',

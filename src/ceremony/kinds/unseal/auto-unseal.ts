@@ -14,14 +14,19 @@ export function printAutoUnsealNotice(run: CeremonyContext, peers: readonly Seal
 
 /**
  * Returns the error for auto-unseal peers that are still sealed.
- * @param left the unseal failures, if any shares were submitted.
+ * @param unsealFailures the unseal failures, if any shares were submitted.
  */
-export function autoUnsealFailedError(peers: readonly SealedPeer[], left: readonly UnsealFailure[] = []): QuorateError {
+export function autoUnsealFailedError(
+  peers: readonly SealedPeer[],
+  unsealFailures: readonly UnsealFailure[] = [],
+): QuorateError {
   const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
-  const failures = left.filter(({ cause }) => cause === 'seal-failure');
+  const sealFailures = unsealFailures.filter(({ cause }) => cause === 'seal-failure');
   return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${formatPeerNameList(peers)}`, {
-    faults: failures.map(({ why }) => ({ message: why })),
+    faults: sealFailures.map(({ why }) => ({ message: why })),
     hint:
-      failures.length === 0 ? SEALED_AUTO_UNSEAL_HINT : `${AUTO_UNSEAL_FAILURE_HINT} Then run quorate unseal again.`,
+      sealFailures.length === 0
+        ? SEALED_AUTO_UNSEAL_HINT
+        : `${AUTO_UNSEAL_FAILURE_HINT} Then run quorate unseal again.`,
   });
 }

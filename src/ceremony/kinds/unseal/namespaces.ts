@@ -20,29 +20,32 @@ function parentsFirst(namespaces: readonly string[]): readonly string[] {
 export async function unsealNamespaces(
   run: CeremonyContext,
   namespaces: readonly string[],
-  open: UnsealFunction,
+  unseal: UnsealFunction,
 ): Promise<readonly UnsealFailure[]> {
-  const left: UnsealFailure[] = [];
+  const failures: UnsealFailure[] = [];
   for (const namespace of parentsFirst(namespaces)) {
     try {
-      const inside = await enterNamespace(run, namespace);
-      if (await isUnsealed(inside)) {
+      const namespaceRun = await enterNamespace(run, namespace);
+      if (await isUnsealed(namespaceRun)) {
         await run.record({ event: 'note', text: `the namespace ${namespace} is unsealed` });
         continue;
       }
       run.people.say(`namespace ${namespace}`);
       await run.record({ event: 'note', text: `unsealing the namespace ${namespace}` });
-      const behind = await open(inside);
-      left.push(
-        ...behind.map(({ peer, why }) => ({ peer: namespace, why: peer === namespace ? why : `${peer}: ${why}` })),
+      const peerFailures = await unseal(namespaceRun);
+      failures.push(
+        ...peerFailures.map(({ peer, why }) => ({
+          peer: namespace,
+          why: peer === namespace ? why : `${peer}: ${why}`,
+        })),
       );
     } catch (error) {
       rethrowUnexpected(error);
       run.people.say(`${namespace}: ${error.message}`);
-      left.push({ peer: namespace, why: error.message });
+      failures.push({ peer: namespace, why: error.message });
     }
   }
-  return left;
+  return failures;
 }
 
 export async function areNamespacesUnsealed(run: CeremonyContext, namespaces: readonly string[]): Promise<boolean> {
@@ -57,13 +60,13 @@ async function isUnsealed(run: CeremonyContext): Promise<boolean> {
 async function enterNamespace(run: CeremonyContext, namespace: string): Promise<CeremonyContext> {
   if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot unseal namespaces');
   const { roster: _, ...rest } = run;
-  const place = await run.enter(namespace);
+  const scope = await run.enter(namespace);
   // If the namespace has no roster, do not prompt with the names of the cluster's custodians.
-  const holders = place.roster?.shares.map(({ holder }) => holder) ?? [];
+  const holders = scope.roster?.shares.map(({ holder }) => holder) ?? [];
   const nextShare: CeremonyContext['people']['nextShare'] = (request) => run.people.nextShare({ holders, ...request });
   return {
     ...rest,
-    ...place,
+    ...scope,
     people: { ...run.people, nextShare },
     get events() {
       return run.events;

@@ -17,8 +17,8 @@ export function extractAuditHmacInput(event: RecordEvent): AuditHashInput | unde
   switch (event.event) {
     case 'request': {
       const { started, nonce } = event.actual;
-      const starts = /^PUT \S+\/(?:init|attempt)$/.test(event.request) && started === true;
-      return starts && typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined;
+      const isStart = /^PUT \S+\/(?:init|attempt)$/.test(event.request) && started === true;
+      return isStart && typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined;
     }
     case 'share.accepted':
       return event.nonce === undefined || event.request.endsWith('/unseal') ? undefined : { nonce: event.nonce };
@@ -39,24 +39,24 @@ interface RecordWriter {
 /**
  * Records the audit devices' HMACs of a nonce or accessor, once per value, so that `grep` can find the requests years
  * later, even if a re-enabled device has a new salt. A failure is noted in the record and does not stop the ceremony.
- * @param open returns a session on an unsealed server; this function closes it.
+ * @param openSession returns a session on an unsealed server; this function closes it.
  */
 export async function recordAuditHmacs(
   run: RecordWriter,
-  text: AuditHashInput,
-  open: () => PeerSession | Promise<PeerSession>,
+  input: AuditHashInput,
+  openSession: () => PeerSession | Promise<PeerSession>,
 ): Promise<void> {
-  const known = run.events.some(
+  const isRecorded = run.events.some(
     (one) =>
       one.event === 'audit.hashes' &&
       one.of === undefined &&
-      ('nonce' in text ? one.nonce === text.nonce : one.accessor !== undefined && one.accessor === text.accessor),
+      ('nonce' in input ? one.nonce === input.nonce : one.accessor !== undefined && one.accessor === input.accessor),
   );
-  if (known) return;
-  const found = await fetchWithTimeout(open, (session) =>
-    fetchAuditHashes(session, 'nonce' in text ? text.nonce : text.accessor),
+  if (isRecorded) return;
+  const hashes = await fetchWithTimeout(openSession, (session) =>
+    fetchAuditHashes(session, 'nonce' in input ? input.nonce : input.accessor),
   );
-  await run.record({ event: 'audit.hashes', ...text, ...found });
+  await run.record({ event: 'audit.hashes', ...input, ...hashes });
 }
 
 /**
@@ -74,23 +74,23 @@ export async function recordResponseAuditHmacs(
 ): Promise<void> {
   const { peer } = session;
   if (!isLegacyKeyShareEndpoint(await peer.endpoint(purpose))) return;
-  const found = await fetchWithTimeout(
+  const hashes = await fetchWithTimeout(
     () => session.at(peer),
     async (copy) =>
       (await allowsUnauthenticatedAccess(peer, purpose)) ? undefined : fetchAuditHashes(copy, replyText),
   );
-  if (found !== undefined) await run.record({ event: 'audit.hashes', nonce, of: 'reply', ...found });
+  if (hashes !== undefined) await run.record({ event: 'audit.hashes', nonce, of: 'reply', ...hashes });
 }
 
 async function fetchWithTimeout<T>(
-  open: () => PeerSession | Promise<PeerSession>,
-  ask: (session: PeerSession) => Promise<T>,
+  openSession: () => PeerSession | Promise<PeerSession>,
+  request: (session: PeerSession) => Promise<T>,
 ): Promise<T | AuditHashes> {
-  const answer = async (): Promise<T | AuditHashes> => {
+  const fetchResult = async (): Promise<T | AuditHashes> => {
     let session: PeerSession | undefined;
     try {
-      session = await open();
-      return await ask(session);
+      session = await openSession();
+      return await request(session);
     } catch (error) {
       rethrowUnlessQuorateError(error);
       if (error.code === 'denied') return { hashes: {}, missing: 'denied' };
@@ -99,6 +99,6 @@ async function fetchWithTimeout<T>(
       session?.close();
     }
   };
-  const late = sleep<AuditHashes>(AUDIT_HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
-  return Promise.race([answer(), late]);
+  const timeout = sleep<AuditHashes>(AUDIT_HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
+  return Promise.race([fetchResult(), timeout]);
 }

@@ -27,7 +27,7 @@ const JOINING_KINDS = new Set(['init', 'unseal', 'recover', 'restore-snapshot'])
 export class RecordedCeremonies {
   readonly #folder: string;
   /** Parsed records by folder name, with the file's inode, size and modification time when it was read. */
-  readonly #read = new Map<string, { readonly state: string; readonly ceremony: RecordedCeremony | undefined }>();
+  readonly #cache = new Map<string, { readonly state: string; readonly ceremony: RecordedCeremony | undefined }>();
   readonly #owners = new Map<string, RecordedCeremony>();
   /** The first record file that this user is not permitted to read. */
   denied: string | undefined;
@@ -45,15 +45,15 @@ export class RecordedCeremonies {
     });
     for (const { name } of entries.filter((entry) => entry.isDirectory() && !entry.name.startsWith('.'))) {
       const file = join(this.#folder, name, RECORD_FILE);
-      const found = await stat(file).catch((error: unknown): Stats | undefined => {
+      const stats = await stat(file).catch((error: unknown): Stats | undefined => {
         if ((error as NodeJS.ErrnoException).code === 'EACCES') this.denied ??= file;
         return undefined;
       });
-      if (found === undefined) continue;
-      const state = `${found.ino} ${found.size} ${found.mtimeMs}`;
-      if (this.#read.get(name)?.state === state) continue;
+      if (stats === undefined) continue;
+      const state = `${stats.ino} ${stats.size} ${stats.mtimeMs}`;
+      if (this.#cache.get(name)?.state === state) continue;
       const ceremony = await readRecordSummary(file);
-      this.#read.set(name, { state, ceremony });
+      this.#cache.set(name, { state, ceremony });
       for (const text of [...(ceremony?.texts.values() ?? [])].flat()) {
         if (ceremony !== undefined) this.#owners.set(text, ceremony);
       }
@@ -61,7 +61,7 @@ export class RecordedCeremonies {
   }
 
   all(): readonly RecordedCeremony[] {
-    return [...this.#read.values()].flatMap(({ ceremony }) => (ceremony === undefined ? [] : [ceremony]));
+    return [...this.#cache.values()].flatMap(({ ceremony }) => (ceremony === undefined ? [] : [ceremony]));
   }
 
   /** Reports whether a nonce, such as an unseal's, belongs to a recorded ceremony. */
@@ -81,17 +81,17 @@ export class RecordedCeremonies {
    * `refresh` and retry some seconds later before concluding that it belongs to no ceremony.
    */
   ceremonyOf(entry: AuditEntry): string | undefined {
-    const deleter = this.#backupDeleterOf(entry);
+    const deleter = this.#findBackupDeleter(entry);
     if (deleter !== undefined) return deleter;
     const call = parseAuditedRequest(entry);
-    if (call === undefined) return this.#readerOf(entry);
+    if (call === undefined) return this.#findReader(entry);
     if (call.path === PEER_JOIN) {
       return this.all().find(({ kind, from, to }) => JOINING_KINDS.has(kind) && isWithinTimeWindow(call, from, to))?.id;
     }
-    const named = [...call.nonces, ...call.accessors]
+    const owner = [...call.nonces, ...call.accessors]
       .map((text) => this.#owners.get(text))
       .find((one) => one !== undefined);
-    if (named !== undefined) return call.opaque && isRequestAfterCeremonyEnd(named, call) ? undefined : named.id;
+    if (owner !== undefined) return call.opaque && isRequestAfterCeremonyEnd(owner, call) ? undefined : owner.id;
     if (call.nonces.length > 0) return undefined;
     return this.all().find((one) => one.calls.some((recorded) => matchesRecordedCall(recorded, call, one.to)))?.id;
   }
@@ -100,22 +100,24 @@ export class RecordedCeremonies {
    * Returns the rotation that deleted the server's backup of the new shares and read it back. A successful read is
    * never attributed to a ceremony.
    */
-  #backupDeleterOf(entry: AuditEntry): string | undefined {
+  #findBackupDeleter(entry: AuditEntry): string | undefined {
     const { request, time } = entry;
     if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && !isRefusedRequest(entry)))
       return undefined;
     const at = Date.parse(time);
-    return this.all().find((one) => one.backupDeletions.some((done) => isWithinTimeWindow({ at }, done.after, done.at)))
-      ?.id;
+    return this.all().find((one) =>
+      one.backupDeletions.some((deletion) => isWithinTimeWindow({ at }, deletion.after, deletion.at)),
+    )?.id;
   }
 
   /** Returns the ceremony whose root token made this read, or that took this snapshot before a rotation. */
-  #readerOf({ auth, request, time }: AuditEntry): string | undefined {
+  #findReader({ auth, request, time }: AuditEntry): string | undefined {
     const owner = this.#owners.get(auth?.accessor ?? '');
     if (owner !== undefined || request.path !== 'sys/storage/raft/snapshot') return owner?.id;
     const at = Date.parse(time);
-    return this.all().find((one) => one.snapshots.some((taken) => isWithinTimeWindow({ at }, taken.after, taken.at)))
-      ?.id;
+    return this.all().find((one) =>
+      one.snapshots.some((snapshot) => isWithinTimeWindow({ at }, snapshot.after, snapshot.at)),
+    )?.id;
   }
 }
 

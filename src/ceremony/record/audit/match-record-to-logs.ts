@@ -73,31 +73,33 @@ function matchRequests(
   logged: readonly AuditedRequest[],
 ): ReadonlyMap<RecordedRequest, Match> {
   const used = new Set<AuditedRequest>();
-  const found = new Map<RecordedRequest, Match>();
+  const matches = new Map<RecordedRequest, Match>();
   const mayBeOpaque = !ranBeforeVault2Upgrade(ceremony, logged);
   for (const recorded of ceremony.calls) {
     const text = recorded.nonce ?? recorded.accessor ?? '';
     const texts = ceremony.texts.get(text);
     const unhashed = ceremony.unhashed.has(text);
-    const likely = logged.filter((call) => !used.has(call) && matchesAuditedRequest(recorded, call));
-    const isOwn = (call: AuditedRequest): boolean =>
+    const candidates = logged.filter((call) => !used.has(call) && matchesAuditedRequest(recorded, call));
+    const belongsToOperation = (call: AuditedRequest): boolean =>
       texts === undefined ||
       (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
-    const certain = likely.find(isOwn);
+    const exactMatch = candidates.find(belongsToOperation);
     // An HMAC that the record lacks stays unknown even if a server supplied one later: the log may come from a
     // different audit device.
-    const unknown = (call: AuditedRequest): boolean =>
+    const isHmacUnknown = (call: AuditedRequest): boolean =>
       call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
-    const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
-    const call = certain ?? guess;
+    const timeMatch = candidates.find(
+      (call) => isHmacUnknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at),
+    );
+    const call = exactMatch ?? timeMatch;
     if (call === undefined) {
-      found.set(recorded, classifyUnmatchedRequest(ceremony, recorded, logged, isOwn));
+      matches.set(recorded, classifyUnmatchedRequest(ceremony, recorded, logged, belongsToOperation));
       continue;
     }
     used.add(call);
-    found.set(recorded, { state: certain === undefined ? 'unsure' : 'found', call });
+    matches.set(recorded, { state: exactMatch === undefined ? 'unsure' : 'found', call });
   }
-  return found;
+  return matches;
 }
 
 /**
@@ -105,10 +107,11 @@ function matchRequests(
  * before it. If so, the ceremony ran before an upgrade, and entries in that format belong to later operations.
  */
 function ranBeforeVault2Upgrade({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
-  const own = new Set([...texts.values()].flat());
-  const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
+  const loggedValues = new Set([...texts.values()].flat());
+  const lockWrite = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => loggedValues.has(nonce)));
   return (
-    told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= told.at)
+    lockWrite !== undefined &&
+    !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= lockWrite.at)
   );
 }
 
@@ -123,7 +126,7 @@ function classifyUnmatchedRequest(
   ceremony: RecordedCeremony,
   { request, nonce, isTrial }: RecordedRequest,
   logged: readonly AuditedRequest[],
-  isOwn: (call: AuditedRequest) => boolean,
+  belongsToOperation: (call: AuditedRequest) => boolean,
 ): Match {
   if (!REKEY_PATH.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? ''))
     return { state: 'missing' };
@@ -133,7 +136,7 @@ function classifyUnmatchedRequest(
   );
   if (logsRotations) return { state: 'missing' };
   if (!request.endsWith('/init') || nonce === undefined || isTrial === true) return { state: 'not logged' };
-  const lock = logged.find(isOwn);
+  const lock = logged.find(belongsToOperation);
   if (lock !== undefined) return { state: 'found', call: lock };
   return { state: ceremony.unhashed.has(nonce) ? 'unsure' : 'missing' };
 }
@@ -144,13 +147,13 @@ export function correlateWithAuditLogs(
   logged: readonly AuditedRequest[],
   records: readonly RecordedCeremony[],
 ): Omit<AuditCorrelation, 'logs'> {
-  const found = matchRequests(ceremony, logged);
-  const left = groupRequestsByKeyOperation(logged).filter(
-    (operation) => !isOperationOfCeremony(ceremony, found, operation),
+  const ownMatches = matchRequests(ceremony, logged);
+  const otherOperations = groupRequestsByKeyOperation(logged).filter(
+    (operation) => !isOperationOfCeremony(ceremony, ownMatches, operation),
   );
-  const matches = left.length === 0 ? [] : records.map((one) => [one, matchRequests(one, logged)] as const);
+  const matches = otherOperations.length === 0 ? [] : records.map((one) => [one, matchRequests(one, logged)] as const);
   return {
-    calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
+    calls: [...ownMatches].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
       seq,
       peer,
       // Only the log shows which of the two endpoints revoked the token.
@@ -158,8 +161,8 @@ export function correlateWithAuditLogs(
       state,
       ...(call === undefined ? {} : { time: formatIsoTime(call.at) }),
     })),
-    others: left.map((operation) => {
-      const owner = matches.find(([one, theirs]) => isOperationOfCeremony(one, theirs, operation))?.[0];
+    others: otherOperations.map((operation) => {
+      const owner = matches.find(([one, otherMatches]) => isOperationOfCeremony(one, otherMatches, operation))?.[0];
       return {
         ...summariseOperation(operation),
         meanwhile: operation.calls.some((call) => isWithinTimeWindow(call, ceremony.from, ceremony.to)),
@@ -171,14 +174,14 @@ export function correlateWithAuditLogs(
 
 function isOperationOfCeremony(
   ceremony: RecordedCeremony,
-  found: ReadonlyMap<RecordedRequest, Match>,
+  matches: ReadonlyMap<RecordedRequest, Match>,
   { calls }: AuditedKeyOperation,
 ): boolean {
   const { texts, unanswered } = ceremony;
   if (calls.some((call) => call.opaque && isRequestAfterCeremonyEnd(ceremony, call))) return false;
-  const own = new Set([...texts.values()].flat());
-  const taken = new Set([...found.values()].map(({ call }) => call));
-  if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
+  const loggedValues = new Set([...texts.values()].flat());
+  const matchedCalls = new Set([...matches.values()].map(({ call }) => call));
+  if (calls.some((call) => matchedCalls.has(call) || call.nonces.some((nonce) => loggedValues.has(nonce)))) return true;
   // Match an operation that was started but received no share.
   const [only, ...more] = calls;
   const started = only !== undefined && more.length === 0 && /\/(?:init|attempt)$/.test(only.path);
@@ -194,12 +197,12 @@ function summariseOperation({
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
   const completed = calls.some((call) => call.completed || !SHARE_OPERATION_PATH.test(call.path));
-  const hidden = calls.some(({ opaque, path }) => opaque && /\/(?:update|verify)$/.test(path));
+  const isResultHidden = calls.some(({ opaque, path }) => opaque && /\/(?:update|verify)$/.test(path));
   return {
     kind,
     from: formatIsoTime(calls[0]?.at ?? 0),
     to: formatIsoTime(calls.at(-1)?.at ?? 0),
     calls: calls.length,
-    ...omitUndefined({ completed: !completed && hidden ? undefined : completed, who, address }),
+    ...omitUndefined({ completed: !completed && isResultHidden ? undefined : completed, who, address }),
   };
 }

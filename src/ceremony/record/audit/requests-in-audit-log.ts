@@ -44,7 +44,7 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
   const { request, response, type } = entry;
   const { id } = request;
   if (id === undefined || ['read', 'list', 'help'].includes(request.operation)) return undefined;
-  const given = request.data ?? {};
+  const requestData = request.data ?? {};
   const { said, hashedReply } = parseLoggedResponse(response?.data ?? {});
   const refused = isRefusedRequest(entry) || said['errors'] !== undefined;
   const who = formatClientName(entry);
@@ -55,11 +55,11 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
     operation: request.operation,
     namespace: (request.namespace?.path ?? '').replace(/\/$/, ''),
     nonces: collectUniqueStrings(
-      given['nonce'],
+      requestData['nonce'],
       OPERATION_START_PATH.test(request.path) && !refused ? hashedReply : undefined,
       ...(entry.operationStart ?? []),
       request.path.endsWith(`/${LOCK_ENTRY_NAME}`)
-        ? (given['data'] as Readonly<Record<string, unknown>> | undefined)?.['nonce']
+        ? (requestData['data'] as Readonly<Record<string, unknown>> | undefined)?.['nonce']
         : undefined,
       // A finished operation has empty nonces, and the HMAC of an empty string would link all such operations.
       said['sealed'] === false ? undefined : said['nonce'],
@@ -68,7 +68,7 @@ export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefin
     opaque: hashedReply !== undefined,
     accessors: collectUniqueStrings(
       entry.auth?.accessor,
-      request.path.startsWith('auth/token/') ? given['accessor'] : undefined,
+      request.path.startsWith('auth/token/') ? requestData['accessor'] : undefined,
     ),
     answered: type === 'response',
     refused,
@@ -125,18 +125,18 @@ export class DeduplicatedAuditLogRequests {
   readonly #byId = new Map<string, AuditedRequest>();
   /** The first log that contains each request, by request id. */
   readonly #logs = new Map<string, string>();
-  readonly #matters: (call: AuditedRequest) => boolean;
+  readonly #isRelevant: (call: AuditedRequest) => boolean;
 
-  constructor(matters: (call: AuditedRequest) => boolean) {
-    this.#matters = matters;
+  constructor(isRelevant: (call: AuditedRequest) => boolean) {
+    this.#isRelevant = isRelevant;
   }
 
   add(entry: AuditEntry, log: string): void {
     const call = parseAuditedRequest(entry);
-    if (call === undefined || !this.#matters(call)) return;
-    const known = this.#byId.get(call.id);
-    if (known === undefined) this.#logs.set(call.id, log);
-    this.#byId.set(call.id, known === undefined ? call : mergeRequests(known, call));
+    if (call === undefined || !this.#isRelevant(call)) return;
+    const existing = this.#byId.get(call.id);
+    if (existing === undefined) this.#logs.set(call.id, log);
+    this.#byId.set(call.id, existing === undefined ? call : mergeRequests(existing, call));
   }
 
   /** Returns the requests in chronological order. */
@@ -174,8 +174,8 @@ export interface AuditedKeyOperation {
 export function groupRequestsByKeyOperation(calls: readonly AuditedRequest[]): readonly AuditedKeyOperation[] {
   const groups = new Map<string, Set<AuditedRequest>>();
   for (const call of calls) {
-    const took = call.answered || call.path.endsWith('/seal');
-    if (!took || call.refused || call.operation === 'delete' || classifyKeyOperationPath(call.path) === undefined)
+    const tookEffect = call.answered || call.path.endsWith('/seal');
+    if (!tookEffect || call.refused || call.operation === 'delete' || classifyKeyOperationPath(call.path) === undefined)
       continue;
     const group = new Set([...call.nonces.flatMap((nonce) => [...(groups.get(nonce) ?? [])]), call]);
     for (const { id, nonces } of group) for (const key of [id, ...nonces]) groups.set(key, group);

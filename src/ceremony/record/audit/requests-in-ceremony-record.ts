@@ -58,8 +58,8 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
     const call = extractRequest(line);
     if (call === undefined) return [];
     // A remote custodian submits a share long before it is recorded.
-    const before = line.event === 'share.accepted' ? 0 : index - 1;
-    return [{ seq: line.seq, after: times[before] ?? 0, at: times[index] ?? 0, ...call }];
+    const startIndex = line.event === 'share.accepted' ? 0 : index - 1;
+    return [{ seq: line.seq, after: times[startIndex] ?? 0, at: times[index] ?? 0, ...call }];
   });
   const texts = new Map<string, readonly string[]>();
   for (const { nonce, accessor } of calls)
@@ -95,7 +95,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
       return answered ? [] : [{ after: times[index] ?? 0, at: times[index + 1] ?? times[index] ?? 0 }];
     }),
     texts,
-    unhashed: new Set([...texts].flatMap(([text, known]) => (known.length === 1 ? [text] : []))),
+    unhashed: new Set([...texts].flatMap(([text, loggedForms]) => (loggedForms.length === 1 ? [text] : []))),
     loggedByReply: new Map([...replies].map(([nonce, hashes]) => [nonce, { hashed: hashes.length > 0 }])),
     nonces: new Set(lines.flatMap((line) => extractNonce(line) ?? [])),
     unseals: lines.flatMap((line, index) =>
@@ -116,8 +116,8 @@ function collectResponseHmacs(lines: readonly RecordLine[]): ReadonlyMap<string,
       latest = Object.values(line.hashes);
       byNonce.set(line.nonce, latest);
     }
-    const verifies = line.event === 'share.accepted' && line.request.endsWith('/verify');
-    if (verifies && line.nonce !== undefined && latest !== undefined) byNonce.set(line.nonce, latest);
+    const isVerification = line.event === 'share.accepted' && line.request.endsWith('/verify');
+    if (isVerification && line.nonce !== undefined && latest !== undefined) byNonce.set(line.nonce, latest);
   }
   return byNonce;
 }

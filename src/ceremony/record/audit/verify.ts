@@ -1,4 +1,4 @@
-import { createRecordFinding, type RecordVerificationFinding } from '../verification-finding.ts';
+import { verificationFinding, type RecordVerificationFinding } from '../verification-finding.ts';
 import type { RecordLine } from '../events.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
@@ -40,14 +40,14 @@ export interface AuditVerificationResult {
  * @throws QuorateError as `readAuditLogs`, and any error from `ask` and `others`.
  */
 export async function verifyAgainstAuditLogs(options: AuditVerificationOptions): Promise<AuditVerificationResult> {
-  const [known, asked] = await fetchMissingHmacs(summariseRecordForAudit(options.lines), options.ask);
-  const isNamed = createRequestFilter(known);
+  const [ceremony, missingReason] = await fetchMissingHmacs(summariseRecordForAudit(options.lines), options.ask);
+  const isRelevant = createRequestFilter(ceremony);
   // Keep key operations from any time. Other requests in the record may be routine, so keep them only during the
   // ceremony.
   const logged = new DeduplicatedAuditLogRequests(
     (call) =>
       classifyKeyOperationPath(call.path) !== undefined ||
-      (isWithinTimeWindow(call, known.from, known.to) && isNamed(call)),
+      (isWithinTimeWindow(call, ceremony.from, ceremony.to) && isRelevant(call)),
   );
   const add = ({ entry }: AuditEntryWithTimestamp, file: string): void => {
     // A rekey in a server log has no audit entry to compare with.
@@ -64,21 +64,23 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
   );
   const calls = logged.sorted();
   const others = await options.others();
-  const audit = { logs, ...correlateWithAuditLogs(known, calls, others) };
-  const alone = others.length === 0;
+  const audit = { logs, ...correlateWithAuditLogs(ceremony, calls, others) };
+  const hasNoOtherRecords = others.length === 0;
   const findings = [
     ...logs.flatMap(checkLogReadable),
-    ...checkLogCoverage(known, logs),
+    ...checkLogCoverage(ceremony, logs),
     ...checkRequestsLogged(
-      known,
+      ceremony,
       audit,
-      asked,
-      calls.some((call) => call.opaque && isWithinTimeWindow(call, known.from, known.to)),
+      missingReason,
+      calls.some((call) => call.opaque && isWithinTimeWindow(call, ceremony.from, ceremony.to)),
     ),
     ...noteConcurrentCeremonies(audit.others),
-    ...audit.others.flatMap((one) => (one.ceremony === undefined ? [describeUnrecordedOperation(one, alone)] : [])),
+    ...audit.others.flatMap((one) =>
+      one.ceremony === undefined ? [describeUnrecordedOperation(one, hasNoOtherRecords)] : [],
+    ),
   ];
-  return { audit, findings: findings.map(([severity, text]) => createRecordFinding('audit-log', severity, text)) };
+  return { audit, findings: findings.map(([severity, text]) => verificationFinding('audit-log', severity, text)) };
 }
 
 type AuditFinding = readonly [severity: RecordVerificationFinding['severity'], text: string];
@@ -86,15 +88,15 @@ type AuditFinding = readonly [severity: RecordVerificationFinding['severity'], t
 /** Adds HMACs from a server for the values that have none in the record. */
 async function fetchMissingHmacs(
   ceremony: RecordedCeremony,
-  ask: AuditVerificationOptions['ask'],
+  fetchHmacs: AuditVerificationOptions['ask'],
 ): Promise<readonly [RecordedCeremony, missing: AuditHashes['missing']]> {
   const texts = new Map(ceremony.texts);
   let missing: AuditHashes['missing'];
   for (const [text, hashes] of texts) {
-    if (hashes.length > 1 || ask === undefined) continue;
-    const found = await ask(text);
-    texts.set(text, [text, ...Object.values(found.hashes)]);
-    missing ??= found.missing;
+    if (hashes.length > 1 || fetchHmacs === undefined) continue;
+    const response = await fetchHmacs(text);
+    texts.set(text, [text, ...Object.values(response.hashes)]);
+    missing ??= response.missing;
   }
   return [{ ...ceremony, texts }, missing];
 }
@@ -103,9 +105,9 @@ async function fetchMissingHmacs(
 function createRequestFilter({ calls, texts }: RecordedCeremony): (call: AuditedRequest) => boolean {
   // A root token's revocation is identified by its accessor.
   const paths = calls.flatMap(({ request, accessor }) => (accessor === undefined ? (request.split(' ')[1] ?? []) : []));
-  const known = new Set([...texts.values()].flat());
+  const loggedValues = new Set([...texts.values()].flat());
   return ({ path, nonces, accessors }) =>
-    paths.some((one) => path.includes(one)) || [...nonces, ...accessors].some((text) => known.has(text));
+    paths.some((one) => path.includes(one)) || [...nonces, ...accessors].some((text) => loggedValues.has(text));
 }
 
 const formatUtcTime = (at: number | string): string =>
@@ -137,99 +139,102 @@ function checkLogCoverage(
   if (begin === undefined) return [];
   const first = KINDS_STARTING_UNAUDITED.has(kind) ? (calls[0]?.at ?? to) : from;
   const last = calls.at(-1)?.at ?? from;
-  const said: AuditFinding[] = [];
+  const findings: AuditFinding[] = [];
   if (begin > first + CLOCK_TOLERANCE_MS) {
-    said.push([
+    findings.push([
       'unchecked',
       `the logs begin at ${formatUtcTime(begin)}, but the ceremony began at ${formatUtcTime(from)}`,
     ]);
   }
   if (end < last - CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs end at ${formatUtcTime(end)}, but the ceremony ended at ${formatUtcTime(to)}`]);
+    findings.push([
+      'unchecked',
+      `the logs end at ${formatUtcTime(end)}, but the ceremony ended at ${formatUtcTime(to)}`,
+    ]);
   }
-  let reached = begin;
+  let coveredUntil = begin;
   for (const [start = 0, stop = 0] of spans) {
-    if (start > reached + CLOCK_TOLERANCE_MS && start > first && reached < last) {
-      said.push(['unchecked', `no log covers ${formatTimeRange(reached, start)}: check for a missing file`]);
+    if (start > coveredUntil + CLOCK_TOLERANCE_MS && start > first && coveredUntil < last) {
+      findings.push(['unchecked', `no log covers ${formatTimeRange(coveredUntil, start)}: check for a missing file`]);
     }
-    reached = Math.max(reached, stop);
+    coveredUntil = Math.max(coveredUntil, stop);
   }
-  if (said.length === 0) said.push(['ok', `the logs cover the ceremony: ${formatTimeRange(begin, end)}`]);
+  if (findings.length === 0) findings.push(['ok', `the logs cover the ceremony: ${formatTimeRange(begin, end)}`]);
   if (logs.length < peers.size) {
     const [servers, files] = [formatCount(peers.size, 'server', 'servers'), formatCount(logs.length, 'log', 'logs')];
-    said.push([
+    findings.push([
       'note',
       `${servers} took part, but only ${files} ${logs.length === 1 ? 'was' : 'were'} given: each server writes a separate log`,
     ]);
   }
-  return said;
+  return findings;
 }
 
 function checkRequestsLogged(
   { calls: recorded }: RecordedCeremony,
   { calls }: AuditCorrelation,
-  asked: AuditHashes['missing'],
+  missingReason: AuditHashes['missing'],
   isVault2: boolean,
 ): AuditFinding[] {
   if (recorded.length === 0)
     return [['note', 'the ceremony made no request that appears in audit logs: unsealing is not audited']];
-  const of = (state: string): typeof calls => calls.filter((call) => call.state === state);
-  const [found, unsure, missing, silent] = ['found', 'unsure', 'missing', 'not logged'].map(of) as [
+  const withState = (state: string): typeof calls => calls.filter((call) => call.state === state);
+  const [found, unsure, missing, notLogged] = ['found', 'unsure', 'missing', 'not logged'].map(withState) as [
     typeof calls,
     typeof calls,
     typeof calls,
     typeof calls,
   ];
-  const said: AuditFinding[] = [];
-  const logged = calls.length - silent.length;
+  const findings: AuditFinding[] = [];
+  const logged = calls.length - notLogged.length;
   if (found.length > 0 && found.length === logged) {
-    said.push([
+    findings.push([
       'ok',
       `${found.length === 1 ? "the ceremony's only request is" : `all ${found.length} requests are`} in the logs`,
     ]);
   } else if (logged > 0) {
-    said.push(['note', `${found.length} of ${logged} requests are in the logs`]);
+    findings.push(['note', `${found.length} of ${logged} requests are in the logs`]);
   }
   for (const { seq, request } of missing)
-    said.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
+    findings.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
-    const why = asked === undefined ? '' : ` The server did not return the HMACs: ${asked}.`;
+    const why = missingReason === undefined ? '' : ` The server did not return the HMACs: ${missingReason}.`;
     const cause = isVault2
       ? 'Vault 2 logs an HMAC of the response instead of the nonce. The record does not contain that HMAC, so requests are matched by path and time only'
       : `the audit logs contain nonces only as HMACs, which the record lacks.${why} Use --cluster to get them from a server that still has the audit device that wrote the logs`;
-    said.push([
+    findings.push([
       'unchecked',
       `${formatCount(unsure.length, 'request', 'requests')} cannot be attributed to this ceremony with certainty: ${cause}`,
     ]);
   }
-  if (silent.length > 0) {
-    said.push([
+  if (notLogged.length > 0) {
+    findings.push([
       'note',
-      `${formatCount(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not write to its audit log`,
+      `${formatCount(notLogged.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not write to its audit log`,
     ]);
   }
-  return said;
+  return findings;
 }
 
 /** Notes the concurrent ceremonies that explain other log entries. Their records are not verified here. */
 function noteConcurrentCeremonies(others: readonly KeyOperationOutsideCeremony[]): AuditFinding[] {
-  const meanwhile = others.filter((one) => one.meanwhile);
-  const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
+  const concurrent = others.filter((one) => one.meanwhile);
+  const ids = [...new Set(concurrent.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
   return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
-function describeUnrecordedOperation(one: KeyOperationOutsideCeremony, alone: boolean): AuditFinding {
-  const who = one.who === undefined ? '' : ` by ${sanitiseClientText(one.who)}`;
-  const address = one.address === undefined ? '' : ` from ${sanitiseClientText(one.address)}`;
-  const result = one.completed === true ? 'completed' : 'not completed';
-  const how = one.completed === undefined ? 'result not logged' : result;
-  const what = `${one.kind}, ${formatUtcTime(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
-  if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
+function describeUnrecordedOperation(operation: KeyOperationOutsideCeremony, hasNoOtherRecords: boolean): AuditFinding {
+  const who = operation.who === undefined ? '' : ` by ${sanitiseClientText(operation.who)}`;
+  const address = operation.address === undefined ? '' : ` from ${sanitiseClientText(operation.address)}`;
+  const result = operation.completed === true ? 'completed' : 'not completed';
+  const outcome = operation.completed === undefined ? 'result not logged' : result;
+  const description = `${operation.kind}, ${formatUtcTime(operation.from)}${who}${address}, ${formatCount(operation.calls, 'request', 'requests')}, ${outcome}`;
+  if (operation.meanwhile) return ['error', `operation without a ceremony record: ${description}`];
   // Without other records to compare with, an unknown operation outside the ceremony is only a note.
   return [
-    alone ? 'note' : 'unchecked',
-    `operation before or after this ceremony, with no matching record in the records folder: ${what}`,
+    hasNoOtherRecords ? 'note' : 'unchecked',
+    `operation before or after this ceremony, with no matching record in the records folder: ${description}`,
   ];
 }
 

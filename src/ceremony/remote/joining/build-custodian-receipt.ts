@@ -15,12 +15,13 @@ import { sha256 } from '../../record/line-format.ts';
  * @throws QuorateError `share-owner` if there is none.
  */
 export function findOwnEncryptedShare(
-  joining: InvitationContext,
+  context: InvitationContext,
 ): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
-  const { task } = joining.invitation;
-  const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
-  if (own !== undefined) return own;
-  throw new QuorateError('share-owner', `no share was issued to ${joining.custodian}, or it is already verified`, {
+  const { task } = context.invitation;
+  const issuedShare =
+    task.give === 'proof' ? task.messages.find(({ holder }) => holder === context.custodian) : undefined;
+  if (issuedShare !== undefined) return issuedShare;
+  throw new QuorateError('share-owner', `no share was issued to ${context.custodian}, or it is already verified`, {
     hint: 'Check that your name matches the ceremony script. If it does, nothing is needed from you now.',
   });
 }
@@ -32,7 +33,7 @@ export function findOwnEncryptedShare(
  */
 export function validateInvitationRoster(
   { invitation, custodian }: InvitationContext,
-  own: Roster | undefined,
+  ownRoster: Roster | undefined,
 ): Roster {
   const { roster } = invitation;
   if (roster === undefined)
@@ -40,7 +41,11 @@ export function validateInvitationRoster(
       'roster-invalid',
       'the ceremony invitation has no custodian roster (list of share fingerprints) to check shares against',
     );
-  if (own?.generation === roster.generation && own.cluster === roster.cluster && !haveIdenticalShares(own, roster)) {
+  if (
+    ownRoster?.generation === roster.generation &&
+    ownRoster.cluster === roster.cluster &&
+    !haveIdenticalShares(ownRoster, roster)
+  ) {
     throw new QuorateError(
       'roster-invalid',
       "your custodian roster differs from the administrator's, although both are for the same generation of shares",
@@ -61,9 +66,11 @@ export function validateInvitationRoster(
 }
 
 function haveIdenticalShares(one: Roster, other: Roster): boolean {
-  const core = ({ shares, threshold, seal }: Roster): string =>
+  const toComparable = ({ shares, threshold, seal }: Roster): string =>
     JSON.stringify([threshold, seal, shares.map(({ holder, x, fingerprint }) => [holder, x, fingerprint.sha256])]);
-  return core(parseRoster(renderRoster(one), 'yours')) === core(parseRoster(renderRoster(other), 'theirs'));
+  return (
+    toComparable(parseRoster(renderRoster(one), 'yours')) === toComparable(parseRoster(renderRoster(other), 'theirs'))
+  );
 }
 
 /**
@@ -76,20 +83,20 @@ export function validateOwnShare(
   roster: Roster,
   others: readonly Roster[],
 ): ShareRosterMatch & { readonly fingerprint: string } {
-  const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
-  if (admission.fingerprint === undefined)
+  const match = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
+  if (match.fingerprint === undefined)
     throw new QuorateError('bug', 'a share in the custodian roster has no fingerprint');
-  return { ...admission, fingerprint: admission.fingerprint };
+  return { ...match, fingerprint: match.fingerprint };
 }
 
 /** Builds the receipt body for a share that was submitted or checked locally. */
 export function buildShareSubmissionReceipt(
-  joining: Pick<InvitationContext, 'invitation' | 'custodian'>,
+  context: Pick<InvitationContext, 'invitation' | 'custodian'>,
   x: string,
   fingerprint: string,
-  answers: ShareSubmissionResponses,
+  responses: ShareSubmissionResponses,
 ): CustodianReceiptBody {
-  const { invitation, custodian } = joining;
+  const { invitation, custodian } = context;
   const { ceremony, step, task, round } = invitation;
   return {
     receipt: 1,
@@ -104,20 +111,20 @@ export function buildShareSubmissionReceipt(
     x,
     fingerprint: `sha256:${fingerprint}`,
     time: new Date().toISOString(),
-    ...answers,
+    ...responses,
   };
 }
 
 /** Builds the receipt body for an issued share that the custodian has decrypted. */
 export function buildShareDecryptionReceipt(
-  joining: InvitationContext,
+  context: InvitationContext,
   share: Share,
   message: Uint8Array,
-  answers: ShareSubmissionResponses,
+  responses: ShareSubmissionResponses,
 ): CustodianReceiptBody {
   const { salt, sha256: fingerprint } = fingerprintShare(share);
   return {
-    ...buildShareSubmissionReceipt(joining, share.x, fingerprint, answers),
+    ...buildShareSubmissionReceipt(context, share.x, fingerprint, responses),
     proof: { salt, ciphertext: sha256(message) },
   };
 }

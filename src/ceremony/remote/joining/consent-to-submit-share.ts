@@ -50,7 +50,7 @@ export function describeWhyShareIsRequested({ task, step, namespace }: CeremonyI
  * A rotation ends with two consecutive tests: the new shares work, and the old ones do not. One prompt covers both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
-export function findRetiringShareFingerprint(
+export function findOldShareFingerprint(
   invitation: CeremonyInvitation,
   { kind, script }: LoadedCeremonyScript,
   ownRoster: Roster | undefined,
@@ -58,8 +58,10 @@ export function findRetiringShareFingerprint(
 ): string | undefined {
   if (!NEW_SHARE_TESTS.has(invitation.step.id)) return undefined;
   if (!kind.steps(script, new Map()).some(({ id }) => id === RETIRE_OLD_SHARES_STEP)) return undefined;
-  const old = findRosterEntryByCustodian(ownRoster, custodian)?.fingerprint.sha256;
-  return old === findRosterEntryByCustodian(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
+  const oldFingerprint = findRosterEntryByCustodian(ownRoster, custodian)?.fingerprint.sha256;
+  return oldFingerprint === findRosterEntryByCustodian(invitation.roster, custodian)?.fingerprint.sha256
+    ? undefined
+    : oldFingerprint;
 }
 
 /** Reports whether the invitation is the second test, and requests exactly the old share that the prompt covered. */

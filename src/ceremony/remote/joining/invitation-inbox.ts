@@ -27,8 +27,8 @@ export class CeremonyInvitationInbox {
   add(line: string): boolean {
     const status = parseCeremonyStatusMessage(line);
     if (status !== undefined) {
-      const known = this.#statuses.get(status.session.key)?.session.sequence ?? 0;
-      if (status.session.sequence > known) this.#statuses.set(status.session.key, status);
+      const latestSequence = this.#statuses.get(status.session.key)?.session.sequence ?? 0;
+      if (status.session.sequence > latestSequence) this.#statuses.set(status.session.key, status);
       return true;
     }
     try {
@@ -43,8 +43,8 @@ export class CeremonyInvitationInbox {
 
   addInvitation(invitation: SignedCeremonyInvitation): void {
     const digest = computeSessionDigest(invitation);
-    const known = this.#invitations.get(digest)?.session.sequence ?? 0;
-    if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
+    const latestSequence = this.#invitations.get(digest)?.session.sequence ?? 0;
+    if (invitation.session.sequence > latestSequence) this.#invitations.set(digest, invitation);
   }
 
   /** Returns the latest invitation of the same session. */
@@ -90,7 +90,7 @@ export class CeremonyInvitationInbox {
   }
 
   #newest(matches: (invitation: SignedCeremonyInvitation) => boolean): SignedCeremonyInvitation | undefined {
-    const found = [...this.#invitations.values()].filter(matches);
-    return found.sort((a, b) => a.session.started.localeCompare(b.session.started)).at(-1);
+    const candidates = [...this.#invitations.values()].filter(matches);
+    return candidates.sort((a, b) => a.session.started.localeCompare(b.session.started)).at(-1);
   }
 }

@@ -15,7 +15,7 @@ export class CustodianMessageChannels {
   readonly #readInvitations = new Set<string>();
   /** The keys of the sessions that write their status to the folder. */
   readonly #folderSessions = new Set<string>();
-  readonly #written = new Set<string>();
+  readonly #writtenFiles = new Set<string>();
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -49,12 +49,12 @@ export class CustodianMessageChannels {
 
   /** Removes this custodian's files that the administrator has not read, which the next ceremony would reject. */
   async removeUnreadFiles(): Promise<void> {
-    for (const path of this.#written) await unlink(path).catch(() => undefined);
+    for (const path of this.#writtenFiles) await unlink(path).catch(() => undefined);
   }
 
   async #write(name: string, line: string): Promise<boolean> {
     try {
-      this.#written.add(await writeExchangeFolderFile(this.#folder, name, line));
+      this.#writtenFiles.add(await writeExchangeFolderFile(this.#folder, name, line));
       return true;
     } catch (error) {
       rethrowUnexpected(error);

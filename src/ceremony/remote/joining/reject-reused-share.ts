@@ -16,12 +16,12 @@ export async function assertShareNotAlreadyHeld(
   otherRosters: readonly Roster[],
 ): Promise<void> {
   const { entries } = await readCustodianShareStore(home);
-  const stored = entries.filter((entry) => entry.cluster !== cluster || (entry.ceremony ?? ceremony) !== ceremony);
-  const known =
-    stored.find(({ fingerprints }) =>
+  const otherShares = entries.filter((entry) => entry.cluster !== cluster || (entry.ceremony ?? ceremony) !== ceremony);
+  const match =
+    otherShares.find(({ fingerprints }) =>
       fingerprints.some((fingerprint) => matchesShareFingerprint(share, fingerprint)),
     ) ?? otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
-  if (known === undefined) return;
-  const message = `the "new" share in the ceremony invitation is a share of ${known.cluster} that you already hold`;
+  if (match === undefined) return;
+  const message = `the "new" share in the ceremony invitation is a share of ${match.cluster} that you already hold`;
   throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Warn the other custodians.' });
 }

@@ -60,7 +60,7 @@ export function createShareSubmissionJournal(
   { ceremony, task, round }: CeremonyInvitation,
 ): ShareSubmissionJournal {
   const subject = formatReceiptSubject({ ceremony, give: task.give, nonce: task.nonce, round });
-  const pending = `${file}.pending`;
+  const pendingFile = `${file}.pending`;
   return {
     file,
     async read() {
@@ -76,17 +76,17 @@ export function createShareSubmissionJournal(
           },
         );
       }
-      const [of = '', text = ''] = ((await ignoreMissingFile(readTextFile(pending))) ?? '').split('\n');
-      if (of !== subject) return { kind: 'nothing' };
+      const [savedSubject = '', text = ''] = ((await ignoreMissingFile(readTextFile(pendingFile))) ?? '').split('\n');
+      if (savedSubject !== subject) return { kind: 'nothing' };
       return text === '' ? { kind: 'sending' } : { kind: 'answered', body: JSON.parse(text) as CustodianReceiptBody };
     },
-    sending: () => replaceFile(pending, `${subject}\n`),
+    sending: () => replaceFile(pendingFile, `${subject}\n`),
     answered: (body) =>
-      replaceFile(pending, `${subject}\n${new TextDecoder().decode(serialiseCustodianReceiptBody(body))}`),
+      replaceFile(pendingFile, `${subject}\n${new TextDecoder().decode(serialiseCustodianReceiptBody(body))}`),
     async done(body, signature) {
       const line = renderCustodianReceipt({ bytes: serialiseCustodianReceiptBody(body), signature });
       await replaceFile(file, `${line}\n`);
-      await unlink(pending).catch(() => undefined);
+      await unlink(pendingFile).catch(() => undefined);
       return line;
     },
   };

@@ -33,50 +33,51 @@ interface OperationGone {
  * response arrived, in which case `resumeShareSubmission` can determine the outcome.
  */
 export async function submitCustodianShare(
-  joining: InvitationContext,
+  context: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
-  const outcome = await submitShareOnce(joining, share);
+  const outcome = await submitShareOnce(context, share);
   if ('gone' in outcome) throw new StaleInvitationError(outcome.gone);
   return outcome;
 }
 
 async function submitShareOnce(
-  joining: InvitationContext,
+  context: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses | OperationGone> {
-  const { task } = joining.invitation;
+  const { task } = context.invitation;
   if (task.give === 'nothing' || task.give === 'proof' || task.give === 'backup-piece') {
     return { said: [{ peer: 'this machine', request: 'none', answer: 'elsewhere' }] };
   }
-  if (task.give === 'unseal') return submitToSealedPeers(joining, task, share);
-  return withActivePeerSession(joining, async (session) => {
+  if (task.give === 'unseal') return submitToSealedPeers(context, task, share);
+  return withActivePeerSession(context, async (session) => {
     const operation = await openServerOperation(session, task);
-    const answer = await operation.give(share, task.nonce);
-    if (answer.kind === 'gone') return { gone: `the key operation on ${operation.peer} is no longer in progress` };
-    if (answer.kind === 'unclear' && operation.knowsShares) throw createUnconfirmedError(operation.peer, answer.why);
-    const made = answer.kind === 'complete' ? extractOperationOutput(answer.made) : {};
-    return { said: [toReceiptResponse(operation, answer, task.nonce)], ...made };
+    const response = await operation.give(share, task.nonce);
+    if (response.kind === 'gone') return { gone: `the key operation on ${operation.peer} is no longer in progress` };
+    if (response.kind === 'unclear' && operation.knowsShares)
+      throw createUnconfirmedError(operation.peer, response.why);
+    const output = response.kind === 'complete' ? extractOperationOutput(response.made) : {};
+    return { said: [toReceiptResponse(operation, response, task.nonce)], ...output };
   });
 }
 
 /** Converts a server's response to its form in a receipt. */
 function toReceiptResponse(
   { peer, request }: QuorumOperation,
-  answer: ShareSubmissionResponse,
+  response: ShareSubmissionResponse,
   nonce: string,
 ): PeerResponseToSubmittedShare {
-  const place = { peer, request, ...(nonce === '' ? {} : { nonce }) };
-  switch (answer.kind) {
+  const base = { peer, request, ...(nonce === '' ? {} : { nonce }) };
+  switch (response.kind) {
     case 'counted':
-      return { ...place, answer: 'counted', progress: answer.progress };
+      return { ...base, answer: 'counted', progress: response.progress };
     case 'again':
     case 'complete':
     case 'opening':
     case 'wrong set':
-      return { ...place, answer: answer.kind };
+      return { ...base, answer: response.kind };
     case 'unclear':
-      return createUnclearResponse(peer, request, answer.why);
+      return createUnclearResponse(peer, request, response.why);
     case 'ended':
     case 'gone':
       // Either this share or another reached the threshold, and the response does not show which.
@@ -88,9 +89,9 @@ function openServerOperation(
   session: PeerSession,
   task: Exclude<CustodianTask, { give: 'unseal' | 'nothing' | 'proof' | 'backup-piece' }>,
 ): Promise<ServerKeyOperation> {
-  const { give: what, nonce } = task;
-  const purpose = what === 'root-token' ? 'generate-root' : task.purpose;
-  return ServerKeyOperation.on(session, purpose, { nonce, verifies: what === 'verification' });
+  const { give: taskKind, nonce } = task;
+  const purpose = taskKind === 'root-token' ? 'generate-root' : task.purpose;
+  return ServerKeyOperation.on(session, purpose, { nonce, verifies: taskKind === 'verification' });
 }
 
 function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omit<ShareSubmissionResponses, 'said'> {
@@ -106,17 +107,17 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
  * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while there is no active node.
  */
 export async function resumeShareSubmission(
-  joining: InvitationContext,
+  context: InvitationContext,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
-  const { task } = joining.invitation;
+  const { task } = context.invitation;
   const why = 'no response was received when the share was sent';
   if (task.give !== 'verification') {
-    const outcome = await submitShareOnce(joining, share);
+    const outcome = await submitShareOnce(context, share);
     if ('gone' in outcome) {
       return {
         said: [
-          createUnclearResponse(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`),
+          createUnclearResponse(context.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`),
         ],
       };
     }
@@ -124,12 +125,12 @@ export async function resumeShareSubmission(
     // A peer that is now unsealed may have been unsealed by this share.
     return { said: outcome.said.map((one) => (one.answer === 'refused' ? { ...one, answer: 'unclear' } : one)) };
   }
-  return withActivePeerSession(joining, async (session) => {
+  return withActivePeerSession(context, async (session) => {
     const operation = await openServerOperation(session, task);
     const { state, progress } = await operation.status();
-    const found = state === 'gone' ? {} : { progress };
+    const progressField = state === 'gone' ? {} : { progress };
     return {
-      said: [{ ...createUnclearResponse(operation.peer, operation.request, why), nonce: task.nonce, ...found }],
+      said: [{ ...createUnclearResponse(operation.peer, operation.request, why), nonce: task.nonce, ...progressField }],
     };
   });
 }
@@ -145,11 +146,11 @@ async function submitToSealedPeers(
       : [createActiveNodeClientForNamespace({ cluster, signal }, cluster.namespace)];
   const sealFailures: QuorateError[] = [];
   const said = await Promise.all(peers.map((peer) => unsealOne(peer, share, sealFailures)));
-  const silent = said.filter(
+  const failures = said.filter(
     ({ answer, why }) => answer === 'unclear' || (answer === 'refused' && why !== ALREADY_UNSEALED_REASON),
   );
-  const [first] = silent;
-  if (first !== undefined && silent.length === said.length) {
+  const [first] = failures;
+  if (first !== undefined && failures.length === said.length) {
     throw sealFailures[0] ?? createUnconfirmedError(first.peer, first.why ?? '');
   }
   return { said };

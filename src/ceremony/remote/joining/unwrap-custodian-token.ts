@@ -40,10 +40,10 @@ export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof unwra
  * @throws QuorateError `invitation-invalid`.
  */
 export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string, custodian: string): Secret {
-  const found = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, plaintext.exposeText()));
+  const ticket = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, plaintext.exposeText()));
   plaintext.wipe();
-  if (v.is(unwrappedTicketSchema, found) && found.ceremony === ceremony && found.holder === custodian) {
-    return Secret.fromText(found.token);
+  if (v.is(unwrappedTicketSchema, ticket) && ticket.ceremony === ceremony && ticket.holder === custodian) {
+    return Secret.fromText(ticket.token);
   }
   throw new QuorateError(
     'invitation-invalid',
@@ -63,32 +63,32 @@ export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string
 export async function unwrapCustodianTokenFile(
   peer: Peer,
   file: string,
-  whose: { readonly ceremony: string; readonly custodian: string },
+  owner: { readonly ceremony: string; readonly custodian: string },
 ): Promise<Secret> {
   const text = await readSecretFile(file);
-  let found: unknown;
+  let ticket: unknown;
   try {
-    found = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, text.exposeText()));
+    ticket = parseJsonOrUndefined(decodePasteableMessage(MESSAGE_KIND, text.exposeText()));
   } finally {
     text.wipe();
   }
-  if (!v.is(wrappedTicketSchema, found) && !v.is(unwrappedTicketSchema, found)) {
+  if (!v.is(wrappedTicketSchema, ticket) && !v.is(unwrappedTicketSchema, ticket)) {
     throw new QuorateError('file-invalid', `${file} is not a ticket (wrapped Vault token) file`, {
       hint: 'Ask the administrator for a file from quorate custodian ticket.',
     });
   }
-  if (found.ceremony !== whose.ceremony || found.holder !== whose.custodian) {
+  if (ticket.ceremony !== owner.ceremony || ticket.holder !== owner.custodian) {
     throw new QuorateError(
       'file-invalid',
-      `this ticket (Vault token) was issued to ${found.holder}, for the ceremony ${found.ceremony}`,
+      `this ticket (Vault token) was issued to ${ticket.holder}, for the ceremony ${ticket.ceremony}`,
       {
         hint: 'Ask the administrator for your own ticket (Vault token) for this ceremony.',
       },
     );
   }
-  if ('token' in found) return Secret.fromText(found.token);
-  const token = await unwrap(peer, found);
-  const { ceremony, holder } = found;
+  if ('token' in ticket) return Secret.fromText(ticket.token);
+  const token = await unwrap(peer, ticket);
+  const { ceremony, holder } = ticket;
   try {
     await replaceFile(file, renderUnwrappedCustodianToken({ ceremony, holder, token: token.exposeText() }));
     return token;
@@ -101,21 +101,21 @@ export async function unwrapCustodianTokenFile(
 /** Unwraps a ticket after a lookup, which shows the creation path without consuming the wrapping token. */
 async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret> {
   const anonymous = peer.session();
-  const wrapping = Secret.fromText(ticket.wrapped);
+  const wrappingToken = Secret.fromText(ticket.wrapped);
   try {
-    const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
-    if (look.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
+    const lookupResponse = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrappingToken });
+    if (lookupResponse.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
     const expected = endpointPath('tokenCreateRole', {
       role_name: buildCustodianTokenRoleName(ticket.ceremony, ticket.holder),
     });
-    if (getResponseData(look)['creation_path'] !== expected || ticket.path !== expected) {
+    if (getResponseData(lookupResponse)['creation_path'] !== expected || ticket.path !== expected) {
       throw createTicketUnwrapError('the wrapped token was not issued to you for this ceremony');
     }
-    const session = peer.session(wrapping);
+    const session = peer.session(wrappingToken);
     try {
-      const reply = await session.request(...apiCall('unwrap'));
-      const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
-      if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
+      const response = await session.request(...apiCall('unwrap'));
+      const { auth } = (response.body ?? {}) as { auth?: { client_token?: unknown } };
+      if (response.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
       if (typeof auth?.client_token !== 'string')
         throw createTicketUnwrapError('the wrapped response does not contain a token');
       return Secret.fromText(auth.client_token);
@@ -123,7 +123,7 @@ async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret
       session.close();
     }
   } finally {
-    wrapping.wipe();
+    wrappingToken.wipe();
   }
 }
 

@@ -23,12 +23,12 @@ export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'si
 export function resolveInvitationNamespace(
   { namespace }: CeremonyInvitation,
   { script, kind }: LoadedCeremonyScript,
-  known: readonly string[],
+  configuredNamespaces: readonly string[],
 ): string | undefined {
   if (namespace === script.namespace) return namespace;
-  const { namespaces = known } = script as { readonly namespaces?: readonly string[] };
-  const after = script.namespace === undefined && kind.name === 'unseal';
-  if (after && namespace !== undefined && namespaces.includes(namespace)) return namespace;
+  const { namespaces = configuredNamespaces } = script as { readonly namespaces?: readonly string[] };
+  const isClusterUnseal = script.namespace === undefined && kind.name === 'unseal';
+  if (isClusterUnseal && namespace !== undefined && namespaces.includes(namespace)) return namespace;
   throw new QuorateError(
     'invitation-invalid',
     `the ceremony script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
@@ -46,14 +46,18 @@ export async function verifyClusterMatchesInvitation({
   signal,
   loaded,
 }: InvitationContext): Promise<readonly PeerStatus[]> {
-  const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
-  if (meant !== cluster.name) {
-    throw new QuorateError('cluster-mismatch', `the ceremony script is for ${meant}, not for ${cluster.name}`);
+  const expectedName = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
+  if (expectedName !== cluster.name) {
+    throw new QuorateError('cluster-mismatch', `the ceremony script is for ${expectedName}, not for ${cluster.name}`);
   }
-  const surveys = await fetchPeerStatuses(cluster.peers, { signal });
-  for (const { peer, seal } of surveys) {
-    const seen = invitation.peers.find(({ name }) => name === peer.name)?.certificate;
-    if (seen !== undefined && peer.certificate !== undefined && seen !== peer.certificate) {
+  const statuses = await fetchPeerStatuses(cluster.peers, { signal });
+  for (const { peer, seal } of statuses) {
+    const expectedCertificate = invitation.peers.find(({ name }) => name === peer.name)?.certificate;
+    if (
+      expectedCertificate !== undefined &&
+      peer.certificate !== undefined &&
+      expectedCertificate !== peer.certificate
+    ) {
       throw new QuorateError(
         'server-identity',
         `${peer.name} presents different TLS certificates to you and to the administrator`,
@@ -71,14 +75,14 @@ export async function verifyClusterMatchesInvitation({
       );
     }
   }
-  const unknown = invitation.peers.filter(({ name }) => !cluster.peers.some((peer) => peer.name === name));
-  if (unknown.length > 0) {
-    const names = unknown.map(({ name }) => name).join(', ');
+  const unknownPeers = invitation.peers.filter(({ name }) => !cluster.peers.some((peer) => peer.name === name));
+  if (unknownPeers.length > 0) {
+    const names = unknownPeers.map(({ name }) => name).join(', ');
     throw new QuorateError('cluster-mismatch', `your quorate.yaml has no peer called ${names}`, {
       hint: 'Get the latest quorate.yaml from your reviewed source. Do not use a copy sent with the invitation.',
     });
   }
-  return surveys;
+  return statuses;
 }
 
 /** The error when the operation of an invitation is no longer on the server. */

@@ -16,21 +16,21 @@ import { type InvitationContext, StaleInvitationError } from './verify-cluster.t
  * @throws QuorateError `not-ready` if there is no such operation; `invitation-invalid` if it differs from the script.
  */
 export async function verifyKeyOperationMatchesScript(
-  joining: InvitationContext,
-  surveys: readonly PeerStatus[],
+  context: InvitationContext,
+  statuses: readonly PeerStatus[],
 ): Promise<readonly string[]> {
-  const { task } = joining.invitation;
+  const { task } = context.invitation;
   switch (task.give) {
     case 'unseal':
-      return surveys
+      return statuses
         .filter(({ peer }) => peer.namespace !== '' || task.peers.includes(peer.name))
-        .map((survey) => `${survey.peer.name}   ${describePeerState(survey)}`);
+        .map((status) => `${status.peer.name}   ${describePeerState(status)}`);
     case 'rotation':
-      return withActivePeerSession(joining, (session) => checkRotation(joining, task, session));
+      return withActivePeerSession(context, (session) => checkRotation(context, task, session));
     case 'verification':
-      return withActivePeerSession(joining, (session) => checkVerification(joining, task, session));
+      return withActivePeerSession(context, (session) => checkVerification(context, task, session));
     case 'root-token':
-      return withActivePeerSession(joining, (session) => checkRootGeneration(task, session));
+      return withActivePeerSession(context, (session) => checkRootGeneration(task, session));
     case 'nothing':
       return ['nothing is sent: your share is compared with the custodian roster on this machine'];
     case 'proof':
@@ -53,18 +53,18 @@ async function checkRotation(
   const raw = getResponseData(await session.request(...apiCall('readRotationStatus', { operation: operation.path })));
   const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
   const size = `${status.threshold} of ${status.shares}`;
-  const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;
-  const issues = task.use === 'drill' || seal !== 'auto';
-  if (issues && raw['verification_required'] !== true)
+  const progressText = `${operation.peer} has ${status.progress} of ${status.required} shares`;
+  const issuesShares = task.use === 'drill' || seal !== 'auto';
+  if (issuesShares && raw['verification_required'] !== true)
     throw createScriptMismatchError('the new shares would take effect without verification');
   if (task.use === 'drill') {
     if (size !== '1 of 1')
       throw createScriptMismatchError(
         `a drill must be a test rotation to 1 of 1 shares, but this rotation would issue ${size} shares`,
       );
-    return [`a drill: a test rotation that is cancelled before it takes effect; ${counted}`];
+    return [`a drill: a test rotation that is cancelled before it takes effect; ${progressText}`];
   }
-  if (!issues) return [`a root key rotation that issues no new shares; ${counted}`];
+  if (!issuesShares) return [`a root key rotation that issues no new shares; ${progressText}`];
   if (status.shares !== shares || status.threshold !== threshold) {
     throw createScriptMismatchError(`the rotation would issue ${size} shares`);
   }
@@ -73,7 +73,7 @@ async function checkRotation(
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
     throw createScriptMismatchError("the rotation would encrypt the new shares to keys other than the script's");
   }
-  return [`a rotation to ${size} new shares, encrypted to the keys in the ceremony script; ${counted}`];
+  return [`a rotation to ${size} new shares, encrypted to the keys in the ceremony script; ${progressText}`];
 }
 
 async function checkVerification(

@@ -41,11 +41,11 @@ const PRIVILEGES: Readonly<Record<DatabaseSetupRole['template'], readonly string
  */
 function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: DatabaseSetupConnection): RoleSqlStatements {
   const user = "'{{name}}'@'%'";
-  const rights = PRIVILEGES[role.template].join(', ');
+  const privileges = PRIVILEGES[role.template].join(', ');
   return {
     creation_statements: [
       `CREATE USER ${user} IDENTIFIED BY '{{password}}'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
-      `GRANT ${rights} ON ${quoteGrantDatabase(database)}.* TO ${user};`,
+      `GRANT ${privileges} ON ${quoteGrantDatabase(database)}.* TO ${user};`,
     ],
     revocation_statements: [
       `ALTER USER IF EXISTS ${user} ACCOUNT LOCK;`,
@@ -77,14 +77,14 @@ const KILL_SESSIONS_SQL: readonly string[] = [
  * affect its objects. The plugin splits statements at semicolons, so an IF block is not possible.
  */
 function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['engine']): readonly string[] {
-  const uses = Object.entries(MYSQL_DEFINER_OBJECT_TABLES).map(
+  const definerChecks = Object.entries(MYSQL_DEFINER_OBJECT_TABLES).map(
     ([table, schema]) =>
       `EXISTS (SELECT 1 FROM information_schema.${table} WHERE ${schema} = ${quoteSqlLiteral(database)} AND definer = '{{name}}@%')`,
   );
-  const last = `IF(${uses.join(' OR ')}, 'DO 0', 'DROP USER IF EXISTS ''{{name}}''@''%''')`;
+  const dropStatement = `IF(${definerChecks.join(' OR ')}, 'DO 0', 'DROP USER IF EXISTS ''{{name}}''@''%''')`;
   return [
     // If sessions remain, KILL 0 fails because no session has that ID, and Vault retries.
-    `SET @last = ${engine === 'mariadb' ? last : `IF(@kill <> 'DO 0', 'KILL 0', ${last})`};`,
+    `SET @last = ${engine === 'mariadb' ? dropStatement : `IF(@kill <> 'DO 0', 'KILL 0', ${dropStatement})`};`,
     'PREPARE last FROM @last;',
     'EXECUTE last;',
     'DEALLOCATE PREPARE last;',
@@ -122,20 +122,20 @@ function usernameTemplate({ name }: DatabaseSetupConnection): string {
 
 function accountSql({ connection, roles }: DatabaseSetup): string {
   const { admin, database, engine, tls } = connection;
-  const rights = [...new Set(roles.flatMap(({ template }) => PRIVILEGES[template]))];
+  const privileges = [...new Set(roles.flatMap(({ template }) => PRIVILEGES[template]))];
   const lines = [
     `-- Run as a database administrator. Replace the dots with the long random password from ${connection['admin-password-file']}.`,
     `CREATE USER '${admin}'@'%' IDENTIFIED BY '...'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
     `GRANT CREATE USER, PROCESS${engine === 'mariadb' ? ', CONNECTION ADMIN' : ''} ON *.* TO '${admin}'@'%';`,
     ...(engine === 'mariadb' ? [] : [`GRANT CONNECTION_ADMIN ON *.* TO '${admin}'@'%';`]),
-    `GRANT ${rights.join(', ')} ON ${quoteGrantDatabase(database)}.* TO '${admin}'@'%' WITH GRANT OPTION;`,
+    `GRANT ${privileges.join(', ')} ON ${quoteGrantDatabase(database)}.* TO '${admin}'@'%' WITH GRANT OPTION;`,
   ];
   return `${lines.join('\n')}\n`;
 }
 
-async function checkAccount(database: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
+async function checkAccount(session: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin, engine } = connection;
-  const { name, own, supers } = await readMysqlGrants(database);
+  const { name, own, supers } = await readMysqlGrants(session);
   if (own.has('SUPER') && own.has('CREATE USER')) {
     if ([...supers].every((one) => one === name)) throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];

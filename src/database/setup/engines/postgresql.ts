@@ -65,7 +65,7 @@ function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnecti
  * membership also covers the group's processes if the group can log in. The plugins split a statement without END at
  * its semicolons (OpenBao 2.7.2, Vault 1.14.0).
  */
-function buildRevocationStatements(heir: string): readonly string[] {
+function buildRevocationStatements(newOwner: string): readonly string[] {
   return [
     `DO $quorate$ BEGIN
   IF EXISTS (SELECT FROM pg_roles WHERE rolname = '{{name}}') THEN
@@ -97,7 +97,7 @@ BEGIN
     END;
   END LOOP;
   RESET ROLE;
-  REASSIGN OWNED BY "{{name}}" TO ${quote(heir)};
+  REASSIGN OWNED BY "{{name}}" TO ${quote(newOwner)};
   DROP OWNED BY "{{name}}";
   DROP ROLE "{{name}}";
 END $quorate$;`,
@@ -112,13 +112,13 @@ function connectionData(
   ca: string | undefined,
 ): Readonly<Record<string, unknown>> {
   const { database, tls } = connection;
-  const authority = connection['ca-on-server'] === undefined ? '' : `&sslrootcert=${connection['ca-on-server']}`;
-  const at = formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.postgresql);
+  const caParameter = connection['ca-on-server'] === undefined ? '' : `&sslrootcert=${connection['ca-on-server']}`;
+  const address = formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.postgresql);
   // Leave $ unencoded, so that existing connections still match the setup.
   const path = percentEncode(database).replaceAll('%24', '$');
   return {
     plugin_name: 'postgresql-database-plugin',
-    connection_url: `postgresql://{{username}}:{{password}}@${at}/${path}?sslmode=${tls}${authority}`,
+    connection_url: `postgresql://{{username}}:{{password}}@${address}/${path}?sslmode=${tls}${caParameter}`,
     // Keeps passwords out of the database's statement log.
     password_authentication: 'scram-sha-256',
     // OpenBao 2.7.2 only stores this, and db exec reads it for its programs. Newer Vault versions also verify with it.
@@ -171,75 +171,78 @@ interface GrantTarget {
 function exampleGrants({ template }: DatabaseSetupRole, { group, database, owners }: GrantTarget): string[] {
   const connect = `-- GRANT CONNECT ON DATABASE ${quote(database)} TO ${quote(group)}; GRANT USAGE ON SCHEMA public TO ${quote(group)};`;
   if (template === 'migration') return [`${connect} GRANT CREATE ON SCHEMA public TO ${quote(group)};`];
-  const rights = template === 'read-only' ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE';
-  const wanted = [[rights, 'TABLES'], ...(template === 'read-write' ? [['USAGE', 'SEQUENCES'] as const] : [])] as const;
+  const privileges = template === 'read-only' ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE';
+  const grants = [
+    [privileges, 'TABLES'],
+    ...(template === 'read-write' ? [['USAGE', 'SEQUENCES'] as const] : []),
+  ] as const;
   return [
     connect,
-    ...wanted.map(([right, what]) => {
-      const toCome = owners.map(
+    ...grants.map(([privilege, objectType]) => {
+      const defaultPrivileges = owners.map(
         (owner) =>
-          ` ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA public GRANT ${right} ON ${what} TO ${quote(group)};`,
+          ` ALTER DEFAULT PRIVILEGES FOR ROLE ${quote(owner)} IN SCHEMA public GRANT ${privilege} ON ${objectType} TO ${quote(group)};`,
       );
-      return `-- GRANT ${right} ON ALL ${what} IN SCHEMA public TO ${quote(group)};${toCome.join('')}`;
+      return `-- GRANT ${privilege} ON ALL ${objectType} IN SCHEMA public TO ${quote(group)};${defaultPrivileges.join('')}`;
     }),
     ...(owners.length > 0
       ? []
       : [
-          `-- For future tables: ALTER DEFAULT PRIVILEGES FOR ROLE "OWNER" GRANT ${rights} ON TABLES TO ${quote(group)};`,
+          `-- For future tables: ALTER DEFAULT PRIVILEGES FOR ROLE "OWNER" GRANT ${privileges} ON TABLES TO ${quote(group)};`,
         ]),
   ];
 }
 
 async function checkAccount(
-  database: DatabaseSession,
+  session: DatabaseSession,
   { connection, roles }: DatabaseSetup,
 ): Promise<readonly string[]> {
   const { admin } = connection;
-  const [own] = await database.query(
+  const [account] = await session.query(
     `SELECT rolsuper, rolcreaterole, current_setting('server_version_num')::int AS version,
        pg_has_role('pg_signal_backend', 'MEMBER') AS signals,
        (SELECT count(*)::int FROM pg_roles WHERE rolsuper AND rolcanlogin AND rolname <> current_user) AS others
      FROM pg_roles WHERE rolname = current_user`,
   );
-  if (own?.['rolsuper'] === true) {
-    if (own['others'] === 0) throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
+  if (account?.['rolsuper'] === true) {
+    if (account['others'] === 0) throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
-  if (own?.['rolcreaterole'] !== true) throw unsuitableDatabaseAccountError(admin, 'may not create roles (CREATEROLE)');
-  if (own['signals'] !== true)
+  if (account?.['rolcreaterole'] !== true)
+    throw unsuitableDatabaseAccountError(admin, 'may not create roles (CREATEROLE)');
+  if (account['signals'] !== true)
     throw unsuitableDatabaseAccountError(admin, "may not terminate other users' sessions (pg_signal_backend)");
   for (const group of new Set(roles.map((role) => getRoleGroup(role, connection)))) {
-    const [there] = await database.query(
+    const [membership] = await session.query(
       `SELECT pg_has_role(oid, 'MEMBER') AS member,
          EXISTS (SELECT FROM pg_auth_members m JOIN pg_roles me ON me.oid = m.member
                  WHERE m.roleid = r.oid AND me.rolname = current_user AND m.admin_option) AS grants
        FROM pg_roles r WHERE rolname = $1`,
       [group],
     );
-    if (there === undefined)
+    if (membership === undefined)
       throw unsuitableDatabaseAccountError(
         `there is no group ${group}:`,
         'create it, and grant it the privileges that its members need',
       );
-    if (there['member'] !== true)
+    if (membership['member'] !== true)
       throw unsuitableDatabaseAccountError(
         admin,
         `is not a member of ${group}, so cannot reassign objects that the group's members create`,
       );
     // Since PostgreSQL 16, CREATEROLE alone does not allow granting arbitrary roles.
-    if (Number(own['version']) >= 160_000 && there['grants'] !== true) {
+    if (Number(account['version']) >= 160_000 && membership['grants'] !== true) {
       throw unsuitableDatabaseAccountError(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
     }
   }
   const warnings: string[] = [];
-  for (const owner of listOwnerGroups(roles, connection))
-    warnings.push(...(await checkTableOwnership(database, owner)));
+  for (const owner of listOwnerGroups(roles, connection)) warnings.push(...(await checkTableOwnership(session, owner)));
   return warnings;
 }
 
 /** Warns about tables that `owner` cannot alter. Only a table's owner, or a member of that role, may alter it. */
-async function checkTableOwnership(database: DatabaseSession, owner: string): Promise<readonly string[]> {
-  const rows = await database.query(
+async function checkTableOwnership(session: DatabaseSession, owner: string): Promise<readonly string[]> {
+  const rows = await session.query(
     `SELECT c.oid::regclass::text AS name FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
      WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
        AND NOT pg_has_role($1::name, c.relowner, 'USAGE') ORDER BY 1`,

@@ -104,11 +104,11 @@ function accountSql({ connection }: DatabaseSetup): string {
   return `${lines.join('\n')}\n`;
 }
 
-async function checkAccount(database: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
+async function checkAccount(session: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin } = connection;
-  const may = async (command: string, ...values: readonly string[]): Promise<boolean> => {
+  const canRun = async (command: string, ...values: readonly string[]): Promise<boolean> => {
     try {
-      await database.query(command, values);
+      await session.query(command, values);
       return true;
     } catch (error) {
       if (isQuorateError(error, 'database-denied')) return false;
@@ -116,15 +116,15 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
     }
   };
   // These probes change nothing: SETUSER has no rules, and the user to delete does not exist.
-  if (!(await may('ACL SETUSER', admin)))
+  if (!(await canRun('ACL SETUSER', admin)))
     throw unsuitableDatabaseAccountError(admin, 'may not create users (+acl|setuser)');
-  if (!(await may('ACL DELUSER', 'quorate-nobody')))
+  if (!(await canRun('ACL DELUSER', 'quorate-nobody')))
     throw unsuitableDatabaseAccountError(admin, 'may not remove users (+acl|deluser)');
-  if (!(await may('ACL GETUSER', admin)))
+  if (!(await canRun('ACL GETUSER', admin)))
     throw unsuitableDatabaseAccountError(admin, 'may not read users (+acl|getuser)');
-  const warnings = (await allowsPasswordlessLogin(database)) ? [NO_PASSWORD_WARNING] : [];
-  if (!(await may('ACL LIST'))) return warnings;
-  if (!(await hasOtherAdministrator(database, admin)))
+  const warnings = (await allowsPasswordlessLogin(session)) ? [NO_PASSWORD_WARNING] : [];
+  if (!(await canRun('ACL LIST'))) return warnings;
+  if (!(await hasOtherAdministrator(session, admin)))
     throw unsuitableDatabaseAccountError(admin, SOLE_SUPERUSER_MESSAGE);
   return [...warnings, superuserWarning(admin)];
 }
@@ -132,16 +132,16 @@ async function checkAccount(database: DatabaseSession, { connection }: DatabaseS
 const NO_PASSWORD_WARNING =
   'This database lets the user "default" log in without a password, so credentials protect nothing. Have an administrator run ACL SETUSER default off.';
 
-async function allowsPasswordlessLogin(database: DatabaseSession): Promise<boolean> {
-  const [row] = await database.query('ACL GETUSER', ['default']);
+async function allowsPasswordlessLogin(session: DatabaseSession): Promise<boolean> {
+  const [row] = await session.query('ACL GETUSER', ['default']);
   const reply = row?.['reply'];
   const flags: unknown = Array.isArray(reply) ? reply[reply.indexOf('flags') + 1] : undefined;
   return Array.isArray(flags) && flags.includes('on') && flags.includes('nopass');
 }
 
 /** Reports whether ACL LIST shows another enabled administrator, in a line such as `user dba on #... ~* &* +@all`. */
-async function hasOtherAdministrator(database: DatabaseSession, admin: string): Promise<boolean> {
-  const [row] = await database.query('ACL LIST');
+async function hasOtherAdministrator(session: DatabaseSession, admin: string): Promise<boolean> {
+  const [row] = await session.query('ACL LIST');
   const users = Array.isArray(row?.['reply']) ? row['reply'].map((line) => String(line).split(' ')) : [];
   return users.some(([, name, state, ...rules]) => name !== admin && state === 'on' && rules.includes('+@all'));
 }

@@ -10,7 +10,7 @@ import {
   formatPlaceholderPath,
 } from '../path-patterns.ts';
 import {
-  joinEscalationSteps,
+  mergeEscalationChains,
   type TokenWithEscalationSteps,
   type PrivilegeEscalationStep,
 } from '../privilege-escalation-steps.ts';
@@ -37,7 +37,7 @@ interface RestrictedCredential {
  * that can change policies, identities or roles. Either kind can be found first.
  */
 export class DenyRuleBypassSearch {
-  readonly #world: ClusterAccessModel;
+  readonly #model: ClusterAccessModel;
   readonly #evaluator: PolicyEvaluator;
   readonly #classes = new Map<string, EditorClass>();
   readonly #editorKeys = new Set<string>();
@@ -50,8 +50,8 @@ export class DenyRuleBypassSearch {
   readonly #reduced = new WeakSet<SimulatedVaultToken>();
   #hasChanged = false;
 
-  constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator) {
-    this.#world = world;
+  constructor(model: ClusterAccessModel, evaluator: PolicyEvaluator) {
+    this.#model = model;
     this.#evaluator = evaluator;
   }
 
@@ -69,9 +69,9 @@ export class DenyRuleBypassSearch {
     if (this.#editorKeys.has(key)) return;
     this.#editorKeys.add(key);
     const policies = [...credential.token, ...credential.identity].join();
-    const known = this.#classes.get(policies) ?? { mayAllow: createFilter(this.#world, credential), editors: [] };
-    known.editors.push(editor);
-    this.#classes.set(policies, known);
+    const editorClass = this.#classes.get(policies) ?? { mayAllow: createFilter(this.#model, credential), editors: [] };
+    editorClass.editors.push(editor);
+    this.#classes.set(policies, editorClass);
     this.#hasChanged = true;
   }
 
@@ -91,11 +91,11 @@ export class DenyRuleBypassSearch {
       const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
       if (breakable === entry.breakable) continue;
       entry.breakable = breakable;
-      for (const remainder of listTokensAfterPolicyRemoval(this.#world, credential, entry.routes, canBreak)) {
-        this.#reduced.add(remainder.credential);
+      for (const reduced of listTokensAfterPolicyRemoval(this.#model, credential, entry.routes, canBreak)) {
+        this.#reduced.add(reduced.credential);
         yield {
-          credential: remainder.credential,
-          trail: remainder.broken.reduce((all, { id }) => joinEscalationSteps(this.#trails.get(id) ?? [], all), trail),
+          credential: reduced.credential,
+          trail: reduced.broken.reduce((all, { id }) => mergeEscalationChains(this.#trails.get(id) ?? [], all), trail),
         };
       }
     }
@@ -103,7 +103,7 @@ export class DenyRuleBypassSearch {
 
   #listRelevantRoutes(credential: SimulatedVaultToken): readonly PolicyAttachmentRoute[] {
     const usesTemplates = this.#evaluator.usesTemplates(credential);
-    return listPolicyAttachmentRoutes(this.#world, credential).filter(({ kind, id }) =>
+    return listPolicyAttachmentRoutes(this.#model, credential).filter(({ kind, id }) =>
       kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
     );
   }
@@ -124,14 +124,14 @@ export class DenyRuleBypassSearch {
 }
 
 /** Returns a filter that rules out requests for all holders of the same policies at once, as there may be thousands. */
-function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
+function createFilter(model: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
   const rules = [...token, ...identity]
-    .flatMap((key) => world.policies.get(key)?.rules ?? [])
+    .flatMap((key) => model.policies.get(key)?.rules ?? [])
     .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderTemplatedRuleWithWildcards(rule).path) }));
   return ({ path, bits, parameters }) => {
-    const kind = parseApiPathPattern(path);
+    const pattern = parseApiPathPattern(path);
     const covering = rules
-      .filter((one) => findResourceNameMatchedByRule(one.path, kind) !== undefined)
+      .filter((one) => findResourceNameMatchedByRule(one.path, pattern) !== undefined)
       .map(({ rule }) => rule);
     const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
     if (parameters === undefined || granting.length === 0) return granting.length > 0;
@@ -149,9 +149,9 @@ function findStep(
   effect: string,
 ): PrivilegeEscalationStep | undefined {
   const { bits, parameters } = request;
-  const kind = parseApiPathPattern(request.path);
-  for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {
-    const path = fillApiPathPattern(kind, name);
+  const pattern = parseApiPathPattern(request.path);
+  for (const name of pattern.open < 0 ? [''] : evaluator.names(editor, pattern)) {
+    const path = fillApiPathPattern(pattern, name);
     const rule = evaluator.allowsRequest(editor, path, bits, parameters);
     if (rule === undefined) continue;
     return {

@@ -38,14 +38,16 @@ export interface PolicyAttachmentRoute {
 
 /** Lists the routes to a credential's policies, and to its entity's groups and aliases. */
 export function listPolicyAttachmentRoutes(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   credential: SimulatedVaultToken,
 ): readonly PolicyAttachmentRoute[] {
-  const { role, entity: known } = credential;
+  const { role, entity: resolvedEntity } = credential;
   // A bare token cannot log in again, and the server rejects it once its entity is deleted.
   const login =
-    role === undefined || known === undefined ? [] : [buildLinkToEntity(role, known.namespace, known.entity)];
-  const memberships = listMemberships(world, credential, login);
+    role === undefined || resolvedEntity === undefined
+      ? []
+      : [buildLinkToEntity(role, resolvedEntity.namespace, resolvedEntity.entity)];
+  const memberships = listMemberships(model, credential, login);
   const toPolicy = (
     kind: 'token' | 'identity',
     key: NamespacedPolicyName,
@@ -54,14 +56,15 @@ export function listPolicyAttachmentRoutes(
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
-      links: [buildLinkToPolicy(world, key), ...links],
+      links: [buildLinkToPolicy(model, key), ...links],
     }));
   const identityChains = (key: NamespacedPolicyName): readonly (readonly RemovablePolicyAttachment[])[] => [
-    ...(known !== undefined && buildNamespacedPolicyNames(known.namespace, known.entity.policies).includes(key)
+    ...(resolvedEntity !== undefined &&
+    buildNamespacedPolicyNames(resolvedEntity.namespace, resolvedEntity.entity.policies).includes(key)
       ? [
           [
-            buildLinkToOneEntityPolicy(known.namespace, known.entity, key),
-            buildLinkToEntityPolicies(known.namespace, known.entity),
+            buildLinkToOneEntityPolicy(resolvedEntity.namespace, resolvedEntity.entity, key),
+            buildLinkToEntityPolicies(resolvedEntity.namespace, resolvedEntity.entity),
             ...login,
           ],
         ]
@@ -72,23 +75,23 @@ export function listPolicyAttachmentRoutes(
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
-      toPolicy('token', key, role === undefined ? [] : listRoleChains(world, role, key)),
+      toPolicy('token', key, role === undefined ? [] : listRoleChains(model, role, key)),
     ),
     ...credential.identity.flatMap((key) => toPolicy('identity', key, identityChains(key))),
   ];
-  if (known === undefined) return policies;
+  if (resolvedEntity === undefined) return policies;
   return [
     ...policies,
-    { kind: 'entity', id: known.entity.id, links: login },
+    { kind: 'entity', id: resolvedEntity.entity.id, links: login },
     ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: placed.group.id,
       links: [...links, buildLinkToGroupMetadata(placed)],
     })),
-    ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
+    ...resolvedEntity.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
-      links: [buildLinkToAliasMetadata(known.namespace, alias)],
+      links: [buildLinkToAliasMetadata(resolvedEntity.namespace, alias)],
     })),
   ];
 }
@@ -100,30 +103,32 @@ interface Membership {
 
 /** Lists one membership per chain of groups, so a group that is reached in two ways appears twice. */
 function listMemberships(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   { entity, group }: SimulatedVaultToken,
   login: readonly RemovablePolicyAttachment[],
 ): readonly Membership[] {
-  const climb = (
+  const listWithAncestors = (
     placed: NamespacedGroup,
     links: readonly RemovablePolicyAttachment[],
-    below: readonly NamespacedGroup[],
+    descendants: readonly NamespacedGroup[],
   ): readonly Membership[] => [
     { placed, links },
-    ...world
+    ...model
       .parentGroups(placed.group.id)
-      .filter((parent) => parent !== placed && !below.includes(parent))
-      .flatMap((parent) => climb(parent, [buildLinkToParentGroup(placed, parent), ...links], [...below, placed])),
+      .filter((parent) => parent !== placed && !descendants.includes(parent))
+      .flatMap((parent) =>
+        listWithAncestors(parent, [buildLinkToParentGroup(placed, parent), ...links], [...descendants, placed]),
+      ),
   ];
   const direct = [
-    ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
-    ...world.groups.filter((placed) => placed.group.id === group),
+    ...(entity === undefined ? [] : model.directGroups(entity.entity.id)),
+    ...model.groups.filter((placed) => placed.group.id === group),
   ];
-  return direct.flatMap((placed) => climb(placed, [buildLinkToGroup(world, placed), ...login], []));
+  return direct.flatMap((placed) => listWithAncestors(placed, [buildLinkToGroup(model, placed), ...login], []));
 }
 
 function listRoleChains(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   role: NamespacedRole,
   key: NamespacedPolicyName,
 ): readonly (readonly RemovablePolicyAttachment[])[] {
@@ -136,7 +141,7 @@ function listRoleChains(
       : [];
   return [
     ...chainsFrom(role, []),
-    ...listDirectoryGroups(world, role).flatMap((group) => chainsFrom(group, [buildLinkToDirectoryGroup(role, group)])),
+    ...listDirectoryGroups(model, role).flatMap((group) => chainsFrom(group, [buildLinkToDirectoryGroup(role, group)])),
     ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
       ? [[buildLinkToDefaultPolicy(role)]]
       : []),

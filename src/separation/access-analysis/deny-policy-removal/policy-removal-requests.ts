@@ -122,7 +122,7 @@ export function buildLinkToParentGroup(
 }
 
 export function buildLinkToGroup(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   { group, namespace }: NamespacedGroup,
 ): RemovablePolicyAttachment {
   const listRequests = (): readonly PolicyRemovalRequest[] => {
@@ -131,8 +131,8 @@ export function buildLinkToGroup(
     // The next login or renewal drops a membership that the auth method no longer reports.
     const alias = `${namespace}identity/group-alias`;
     const parameters = ['name', 'mount_accessor', 'canonical_id'];
-    const mount = world.mount(group.alias?.mountAccessor ?? '');
-    const roles = world.rolesAt(mount?.accessor ?? '').filter(({ bound }) => bound['groups_claim'] !== undefined);
+    const mount = model.mount(group.alias?.mountAccessor ?? '');
+    const roles = model.rolesAt(mount?.accessor ?? '').filter(({ bound }) => bound['groups_claim'] !== undefined);
     return [
       ...edit.deletes,
       deleteRequest(`${alias}/id/{}`),

@@ -18,7 +18,7 @@ export interface TokenAfterPolicyRemoval {
  * short.
  */
 export function listTokensAfterPolicyRemoval(
-  world: ClusterAccessModel,
+  model: ClusterAccessModel,
   credential: SimulatedVaultToken,
   routes: readonly PolicyAttachmentRoute[],
   canBreak: (link: RemovablePolicyAttachment) => boolean,
@@ -26,7 +26,7 @@ export function listTokensAfterPolicyRemoval(
   const breakable = routes.filter(({ links }) => links.some(canBreak));
   const toPolicies = breakable.filter(({ kind }) => kind === 'token' || kind === 'identity');
   const withSudo = toPolicies.filter(({ id }) =>
-    world.policies.get(id)?.rules.some(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0),
+    model.policies.get(id)?.rules.some(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0),
   );
   const keptSets = [
     [],
@@ -64,15 +64,15 @@ function breakLinks(
 ): SimulatedVaultToken {
   const ids = new Set(broken.map(({ id }) => id));
   const isLost = (kind: PolicyAttachmentRoute['kind'], id: string): boolean => {
-    const own = routes.filter((route) => route.kind === kind && route.id === id);
-    return own.length > 0 && own.every(({ links }) => links.some((link) => ids.has(link.id)));
+    const matchingRoutes = routes.filter((route) => route.kind === kind && route.id === id);
+    return matchingRoutes.length > 0 && matchingRoutes.every(({ links }) => links.some((link) => ids.has(link.id)));
   };
-  const reduceEntity = (known: ResolvedEntity): ResolvedEntity => {
-    if (credential.role !== undefined && isLost('entity', known.entity.id))
+  const reduceEntity = (resolved: ResolvedEntity): ResolvedEntity => {
+    if (credential.role !== undefined && isLost('entity', resolved.entity.id))
       return predictEntityFromFirstLogin(credential.role);
-    const groups = known.template.groups.filter(({ id }) => !isLost('group', id));
-    const aliases = known.template.aliases.filter(({ id }) => !isLost('alias', id));
-    return { ...known, template: { ...known.template, groups, aliases } };
+    const groups = resolved.template.groups.filter(({ id }) => !isLost('group', id));
+    const aliases = resolved.template.aliases.filter(({ id }) => !isLost('alias', id));
+    return { ...resolved, template: { ...resolved.template, groups, aliases } };
   };
   return {
     ...credential,

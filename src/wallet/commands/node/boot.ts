@@ -86,30 +86,30 @@ export const command = defineCommand({
     if (exec && program.length === 0) throw new QuorateError('usage', '--exec requires a program after --');
     if (!exec && program.length > 0)
       throw new QuorateError('usage', 'a program after -- requires --exec instead of --output');
-    const found = exec
+    const execTarget = exec
       ? { program: findMpcProgram(file, context.env['PATH'] ?? ''), folder: findWritableTmpfs(context.env) }
       : undefined;
     const output = values.output === undefined ? undefined : resolve(context.cwd, values.output);
     if (output !== undefined) assertFolderOnTmpfs(dirname(output));
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = resolveNodeName(context, values.node);
-    const makeIdentity =
+    const issueCertificate =
       values.tls === undefined
         ? undefined
-        : await (await import('./tls.ts')).prepareTlsIssuer(context, known, node, values.tls);
+        : await (await import('./tls.ts')).prepareTlsIssuer(context, loadedWallet, node, values.tls);
     let tls: Secret | undefined;
-    const certify = async (signer: NodeSigner): Promise<void> => {
-      const made = await makeIdentity?.(signer);
-      if (made instanceof Secret) tls = made;
+    const writeCertificate = async (signer: NodeSigner): Promise<void> => {
+      const issued = await issueCertificate?.(signer);
+      if (issued instanceof Secret) tls = issued;
     };
     const deadline =
       Date.now() +
       1000 * (values.wait === undefined ? DEFAULT_WAIT_SECONDS : parseIntegerOption(values.wait, '--wait', 0));
-    const missing = await readMissingStateOptions(context, name, values);
+    const missingStateOptions = await readMissingStateOptions(context, name, values);
     const boot = await retryUntilDeadline(
       context,
       deadline,
-      createBootAttempt(context, known, values, missing, certify),
+      createBootAttempt(context, loadedWallet, values, missingStateOptions, writeCertificate),
     );
     report(context, exec, { wallet: name, node }, boot);
     const bytes = serialiseSharesForNodeProgram(name, node, boot.shares, tls);
@@ -117,13 +117,13 @@ export const command = defineCommand({
     for (const { share } of boot.shares) share.fill(0);
     try {
       if (output !== undefined) await writeNewFile(output, bytes);
-      if (found === undefined) return undefined;
+      if (execTarget === undefined) return undefined;
       await context.close();
       if (values.ready === true) await notifySystemdReady(context);
       const env = await context.programEnvironment();
-      const { withCallerUmask } = await import('../../../core/programs/program-environment.ts');
+      const { withOriginalUmask } = await import('../../../core/programs/program-environment.ts');
       if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the MPC program was started');
-      withCallerUmask(context.env, () => execWithShares(found.program, args, bytes, found.folder, env));
+      withOriginalUmask(context.env, () => execWithShares(execTarget.program, args, bytes, execTarget.folder, env));
     } finally {
       bytes.fill(0);
     }
@@ -136,44 +136,44 @@ export const command = defineCommand({
  */
 function createBootAttempt(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
-  missing: BootWithoutLocalStateOptions,
-  certify: (signer: NodeSigner) => Promise<void>,
+  missingStateOptions: BootWithoutLocalStateOptions,
+  writeCertificate: (signer: NodeSigner) => Promise<void>,
 ): () => Promise<NodeBootResult> {
   let keys: OpenedNodeKeys | undefined;
   let node: MpcNode | undefined;
-  const once = async (): Promise<NodeBootResult> => {
+  const attemptBoot = async (): Promise<NodeBootResult> => {
     if (keys === undefined) {
-      keys = await openNodeKeys(context, known, values, { reading: true });
+      keys = await openNodeKeys(context, loadedWallet, values, { reading: true });
       const { absent } = keys.keys.signer;
       if (absent !== undefined)
         context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
     }
     if (node === undefined) {
-      node = await connectToNodeKvStore(context, known, keys);
-      await certify(keys.keys.signer);
+      node = await connectToNodeKvStore(context, loadedWallet, keys);
+      await writeCertificate(keys.keys.signer);
     }
     const { loadSharesAtNodeBoot } = await import('../../shares/load-shares-at-boot.ts');
-    return loadSharesAtNodeBoot(known.wallet, node, missing);
+    return loadSharesAtNodeBoot(loadedWallet.wallet, node, missingStateOptions);
   };
   return async () => {
-    const old = node !== undefined;
+    const hasEarlierLogin = node !== undefined;
     let boot: NodeBootResult;
     try {
-      boot = await once();
+      boot = await attemptBoot();
     } catch (error) {
       // A wrong pinned key invalidates the node's own statements, which looks like a rolled-back store.
       const isUnsigned = isQuorateError(error, 'epoch-stale') || isQuorateError(error, 'epoch-uncommitted');
-      const absent = keys?.keys.signer.absent;
-      if (isUnsigned && absent !== undefined) throw absent;
+      const signerError = keys?.keys.signer.absent;
+      if (isUnsigned && signerError !== undefined) throw signerError;
       if (isTransientError(error) && node !== undefined) throw error;
       // Uninitialised servers also report that they are sealed. Check all peers to report the actual state.
-      if (isQuorateError(error, 'sealed')) throw (await findUninitialisedError(context, known, values)) ?? error;
-      if (!old || !isQuorateError(error, 'denied')) throw error;
+      if (isQuorateError(error, 'sealed')) throw (await findUninitialisedError(context, loadedWallet, values)) ?? error;
+      if (!hasEarlierLogin || !isQuorateError(error, 'denied')) throw error;
       // The token expired while the server was unreachable.
       node = undefined;
-      boot = await once();
+      boot = await attemptBoot();
     }
     keys?.close();
     return boot;
@@ -200,13 +200,13 @@ async function notifySystemdReady(context: CommandContext): Promise<void> {
 /** Returns an error if all reachable peers are uninitialised. Such servers report that they are sealed. */
 async function findUninitialisedError(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: { readonly node?: string },
 ): Promise<QuorateError | undefined> {
-  const { peers } = await context.cluster(getShareLocation(known, resolveNodeName(context, values.node)).choice);
+  const { peers } = await context.cluster(getShareLocation(loadedWallet, resolveNodeName(context, values.node)).choice);
   const { signal } = context;
-  const states = await Promise.all(peers.map((peer) => peer.sealStatus({ signal }).catch(() => undefined)));
-  if (!states.some((state) => state !== undefined) || states.some((state) => state?.initialised === true)) {
+  const statuses = await Promise.all(peers.map((peer) => peer.sealStatus({ signal }).catch(() => undefined)));
+  if (!statuses.some((state) => state !== undefined) || statuses.some((state) => state?.initialised === true)) {
     return undefined;
   }
   return new QuorateError('not-initialised', "this node's Vault server is not initialised", {

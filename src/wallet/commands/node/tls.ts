@@ -71,22 +71,22 @@ export const command = defineCommand({
     if (check === true && output === STANDARD_OUTPUT)
       throw new QuorateError('usage', 'with --check, --output must be a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
-    if (root === true) return createRoot(context, known, values, values.name ?? []);
-    if (check === true) return checkWalletTls(context, known, values, output);
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    if (root === true) return createRoot(context, loadedWallet, values, values.name ?? []);
+    if (check === true) return checkWalletTls(context, loadedWallet, values, output);
     const node = resolveNodeName(context, values.node);
-    const direct = output === STANDARD_OUTPUT ? await context.secretOutput() : undefined;
-    direct?.refuseTerminal();
-    const make = await prepareTlsIssuer(context, known, node, output ?? '');
-    const { keys, close } = await openNodeKeys(context, known, values);
+    const secretOutput = output === STANDARD_OUTPUT ? await context.secretOutput() : undefined;
+    secretOutput?.refuseTerminal();
+    const issueCertificate = await prepareTlsIssuer(context, loadedWallet, node, output ?? '');
+    const { keys, close } = await openNodeKeys(context, loadedWallet, values);
     try {
-      const made = await make(keys.signer);
-      if (made instanceof Secret) {
-        await direct?.write(made);
-        made.wipe();
+      const issued = await issueCertificate(keys.signer);
+      if (issued instanceof Secret) {
+        await secretOutput?.write(issued);
+        issued.wipe();
         return undefined;
       }
-      const expires = made.toISOString();
+      const expires = issued.toISOString();
       context.output.result({ wallet: name, node, folder: output, expires }, () => [
         `${node} has a new certificate in ${output ?? ''}, valid until ${expires}`,
       ]);
@@ -107,7 +107,7 @@ const STANDARD_OUTPUT = '-';
  */
 export async function prepareTlsIssuer(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   node: string,
   folder: string,
 ): Promise<(signer: NodeSigner) => Promise<Date | Secret>> {
@@ -115,11 +115,11 @@ export async function prepareTlsIssuer(
     import('../../tls/root-certificate.ts'),
     import('../../tls/node-certificate.ts'),
   ]);
-  const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node);
+  const trustRoots = await loadNodeTrustRoots(loadedWallet.wallet, loadedWallet.tlsRoots, node);
   return async (signer) => {
-    if (folder === STANDARD_OUTPUT) return issueNodeTlsJson(known.wallet.name, trust, signer);
+    if (folder === STANDARD_OUTPUT) return issueNodeTlsJson(loadedWallet.wallet.name, trustRoots, signer);
     const path = resolve(context.cwd, folder);
-    const expires = await writeNodeTlsFiles(path, known.wallet.name, trust, signer);
+    const expires = await writeNodeTlsFiles(path, loadedWallet.wallet.name, trustRoots, signer);
     if (!isFolderOnTmpfs(path))
       context.output.warn(`${folder} is on a disk, where the private key may persist: use a folder under /run`);
     return expires;
@@ -128,18 +128,18 @@ export async function prepareTlsIssuer(
 
 async function createRoot(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   names: readonly string[],
 ): Promise<undefined> {
   const { isHostName, createNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   if (!names.every(isHostName)) throw new QuorateError('usage', '--name takes a host name in lower case');
   const node = resolveNodeName(context, values.node);
-  getShareLocation(known, node);
-  const { keys, close } = await openNodeKeys(context, known, values);
+  getShareLocation(loadedWallet, node);
+  const { keys, close } = await openNodeKeys(context, loadedWallet, values);
   try {
-    const tlsRoot = await createNodeRootCertificate(known.wallet.name, node, keys.signer, names);
-    context.output.result({ wallet: known.wallet.name, node, tlsRoot }, () => [
+    const tlsRoot = await createNodeRootCertificate(loadedWallet.wallet.name, node, keys.signer, names);
+    context.output.result({ wallet: loadedWallet.wallet.name, node, tlsRoot }, () => [
       "add this line to the node's entry in quorate.yaml, on all the wallet's machines:",
       `tls-root: ${tlsRoot}`,
     ]);
@@ -162,16 +162,16 @@ interface TlsFinding {
 
 async function checkWalletTls(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   output: string | undefined,
 ): Promise<number | undefined> {
-  const { wallet, tlsRoots } = known;
+  const { wallet, tlsRoots } = loadedWallet;
   const findings = await Promise.all(
     [...wallet.nodes].map(([node, key]) => checkTlsRoot(wallet.name, node, key, tlsRoots.get(node))),
   );
   if (findings.every(({ fault }) => fault === undefined))
-    findings.push(...(await checkTlsFiles(context, known, values, output)));
+    findings.push(...(await checkTlsFiles(context, loadedWallet, values, output)));
   const { paint } = context.output;
   context.output.result({ wallet: wallet.name, findings }, () =>
     formatTable(
@@ -190,14 +190,14 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
   const { verifyNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   try {
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
-    const known = { node, names, expires: expires.toISOString() };
-    const soon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
-    return soon
+    const finding = { node, names, expires: expires.toISOString() };
+    const expiresSoon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
+    return expiresSoon
       ? {
-          ...known,
-          fault: `its root certificate expires at ${known.expires}: create a new root with quorate node tls --root`,
+          ...finding,
+          fault: `its root certificate expires at ${finding.expires}: create a new root with quorate node tls --root`,
         }
-      : known;
+      : finding;
   } catch (error) {
     if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
     throw error;
@@ -207,22 +207,24 @@ async function checkTlsRoot(wallet: string, node: string, key: string, text: str
 /** Checks that the nodes' host names do not overlap and, if `output` is given, this node's certificate files. */
 async function checkTlsFiles(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   output: string | undefined,
 ): Promise<readonly TlsFinding[]> {
   const { loadNodeTrustRoots } = await import('../../tls/root-certificate.ts');
-  const [any = ''] = known.wallet.nodes.keys();
-  const node = output === undefined ? any : resolveNodeName(context, values.node);
-  const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node).catch((error: unknown) => {
-    if (isQuorateError(error, 'policy')) return error;
-    throw error;
-  });
-  if (trust instanceof QuorateError) return [{ node: 'all', fault: trust.message }];
+  const [firstNode = ''] = loadedWallet.wallet.nodes.keys();
+  const node = output === undefined ? firstNode : resolveNodeName(context, values.node);
+  const trustRoots = await loadNodeTrustRoots(loadedWallet.wallet, loadedWallet.tlsRoots, node).catch(
+    (error: unknown) => {
+      if (isQuorateError(error, 'policy')) return error;
+      throw error;
+    },
+  );
+  if (trustRoots instanceof QuorateError) return [{ node: 'all', fault: trustRoots.message }];
   if (output === undefined) return [];
   const { checkNodeTlsFiles } = await import('../../tls/node-certificate.ts');
-  const key = known.wallet.nodes.get(node) ?? '';
-  const { faults, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trust);
+  const key = loadedWallet.wallet.nodes.get(node) ?? '';
+  const { faults, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trustRoots);
   if (faults.length > 0) return faults.map((fault) => ({ node, fault }));
   return [{ node, names: [`the files in ${output}`], expires: expires?.toISOString() ?? '' }];
 }

@@ -43,24 +43,30 @@ export const command = defineCommand({
     if (region !== undefined && (to.length === 0 || !v.is(regionNameSchema, region))) {
       throw new QuorateError('usage', '--region requires --to, and may contain only letters, digits, dots and dashes');
     }
-    const known = await loadConfiguredWallet(context, name, values);
-    const more = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
-    const plan = await loadBackupPlan(context, known, resolveNodeName(context, values.node), values, more);
+    const loadedWallet = await loadConfiguredWallet(context, name, values);
+    const extraCopies = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
+    const plan = await loadBackupPlan(
+      context,
+      loadedWallet,
+      resolveNodeName(context, values.node),
+      values,
+      extraCopies,
+    );
     if (plan.config.copies.length === 0) {
       throw new QuorateError('usage', 'no backup folder is configured', {
         hint: 'Specify --to DIR, or list folders under "copies:" in the node\'s backup settings.',
       });
     }
-    const node = await loadMpcNodeAndLogIn(context, known, values);
+    const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     const { report, copies } = await node.state.exclusively(async () => {
-      const made = await ensureBackupCopies(
-        known.wallet,
+      const result = await ensureBackupCopies(
+        loadedWallet.wallet,
         node,
-        (await readCommittedEpoch(known.wallet, node)).current,
+        (await readCommittedEpoch(loadedWallet.wallet, node)).current,
         plan,
       );
-      await publishBackupReport(node, made.report);
-      return made;
+      await publishBackupReport(node, result.report);
+      return result;
     });
     const { threshold, custodians } = plan.config;
     const { epoch, manifest } = report;

@@ -63,22 +63,22 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const offered = parseConfirmationOptions(values);
+    const confirmation = parseConfirmationOptions(values);
     const epoch = parseShareEpoch(values.epoch);
-    const until = parseWaitDeadline(values.wait);
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
-    const node = await loadMpcNodeAndLogIn(context, known, values);
-    if (offered === undefined) return showState(context, known.wallet, node);
-    const confirmed = await confirmEpoch(known.wallet, node, offered, epoch);
+    const deadline = parseWaitDeadline(values.wait);
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
+    if (confirmation === undefined) return showState(context, loadedWallet.wallet, node);
+    const confirmed = await confirmEpoch(loadedWallet.wallet, node, confirmation, epoch);
     const { evidence } = confirmed;
-    const how =
+    const evidenceDescription =
       evidence.type === 'signature'
         ? `the ${evidence.algorithm} signature is valid`
         : 'accepted manually, without a test signature';
-    const progress = await runShareRefreshUntilDone(context, known, node, until, {
-      done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
+    const progress = await runShareRefreshUntilDone(context, loadedWallet, node, deadline, {
+      done: [`confirmed epoch ${confirmed.epoch}: ${evidenceDescription}`],
     });
-    const exit = reportRefreshProgress(context, known, node, progress, confirmed);
+    const exit = reportRefreshProgress(context, loadedWallet, node, progress, confirmed);
     return values.wait === undefined ? EXIT.done : exit;
   },
 });
@@ -120,12 +120,12 @@ function parseConfirmationOptions(values: OptionValues<typeof options>): TestSig
 async function showState(context: CommandContext, wallet: Wallet, node: MpcNode): Promise<undefined> {
   const { current } = await readCommittedEpoch(wallet, node);
   const confirmed = current.confirmed.has(node.name);
-  const next =
+  const nextStep =
     'Start every node\'s program with quorate node boot, which gives it the new key share and a "challenge" value. ' +
     'Have the programs sign the challenge with the new shares, and pass the signature to --signature.';
   context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, confirmed }, () => [
     `${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'} epoch ${current.epoch}`,
-    ...(confirmed ? [] : wrapLines(next)),
+    ...(confirmed ? [] : wrapLines(nextStep)),
   ]);
   return undefined;
 }

@@ -2,7 +2,7 @@ import { readdir } from 'node:fs/promises';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
-import { ensureFileSigningKey, openNodeStateFile } from '../../shares/node-key-files.ts';
+import { ensureSigningKeyFile, openNodeStateFile } from '../../shares/node-key-files.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/signed-node-statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
@@ -57,20 +57,23 @@ async function enroll(
   wallet: string,
   values: HsmTokenOptionValues & HsmPinOptionValues,
 ): Promise<{ readonly signer: NodeSigner; readonly made: boolean; readonly where: string; readonly used: boolean }> {
-  const named = [values.module, values.token, values.serial, values.slot].some((one) => one !== undefined);
-  const before = await readNodeHsmToken(home);
-  if (!named && before === undefined) {
-    const enrolled = await ensureFileSigningKey(home, context.env['CREDENTIALS_DIRECTORY']);
+  const hasTokenOption = [values.module, values.token, values.serial, values.slot].some((one) => one !== undefined);
+  const recordedToken = await readNodeHsmToken(home);
+  if (!hasTokenOption && recordedToken === undefined) {
+    const enrolled = await ensureSigningKeyFile(home, context.env['CREDENTIALS_DIRECTORY']);
     const used = (await readdir(home)).some((name) => name.startsWith(`${wallet}.epoch-`));
     return { ...enrolled, where: home, used };
   }
-  if (before === undefined && (await readdir(home)).includes('signing.key')) {
+  if (recordedToken === undefined && (await readdir(home)).includes('signing.key')) {
     throw new QuorateError('file-exists', `the node in ${home} already has its keys in files, not in an HSM`, {
       hint: 'Use a different --home folder, and pin the new key with quorate shares replace-key.',
     });
   }
-  const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };
-  const { session, token, close } = await openNodeHsmSession(context, chosen, values);
+  const tokenOptions =
+    hasTokenOption || recordedToken === undefined
+      ? values
+      : { module: recordedToken.module, serial: recordedToken.serial };
+  const { session, token, close } = await openNodeHsmSession(context, tokenOptions, values);
   try {
     const { ensureHsmSigningKey, hasHsmShareEncryptionKeys } = await import('../../shares/hsm-keys.ts');
     const enrolled = await ensureHsmSigningKey(session);

@@ -47,50 +47,54 @@ export const command = defineCommand({
     if (wallets.length === 0) {
       throw new QuorateError('usage', 'quorate.yaml defines no wallets', { hint: 'Define a wallet under "wallets:".' });
     }
-    const loginAt = createOperatorSessionCache(context);
-    const away: Error[] = [];
-    const reasons: string[] = [];
-    const lineOf = async (name: string): Promise<WalletSummary> => {
-      const known = await loadConfiguredWallet(context, name, values);
-      const { reached, shared } = await connectToNodeKvStores(context, known, loginAt);
-      const gathered = await collectSignedStatements(known.wallet, reached);
-      const { statements, faults } = gathered;
-      const signs = findKvStoreAnomalies(known.wallet, gathered);
+    const getSession = createOperatorSessionCache(context);
+    const storeErrors: Error[] = [];
+    const errorLines: string[] = [];
+    const summariseWallet = async (name: string): Promise<WalletSummary> => {
+      const loadedWallet = await loadConfiguredWallet(context, name, values);
+      const { reached, shared } = await connectToNodeKvStores(context, loadedWallet, getSession);
+      const collected = await collectSignedStatements(loadedWallet.wallet, reached);
+      const { statements, faults } = collected;
+      const anomalies = findKvStoreAnomalies(loadedWallet.wallet, collected);
       const { committed, next, settled, advice } = computeWalletStatus(
-        known.wallet,
-        computeWalletState(known.wallet, statements),
-        signs,
+        loadedWallet.wallet,
+        computeWalletState(loadedWallet.wallet, statements),
+        anomalies,
       );
-      const { threshold, nodes } = known.wallet;
-      away.push(...faults.values());
-      reasons.push(...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s KV store: ${message}`));
-      const which = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
-      const where = {
+      const { threshold, nodes } = loadedWallet.wallet;
+      storeErrors.push(...faults.values());
+      errorLines.push(
+        ...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s KV store: ${message}`),
+      );
+      const walletFields = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
+      const statusFields = {
         committed,
         settled,
         ...omitUndefined({ next }),
         advice: [...new Set(advice.map(({ code }) => code))],
       };
-      return { ...which, ...where, away: [...faults.keys()], sharedRoot: shared };
+      return { ...walletFields, ...statusFields, away: [...faults.keys()], sharedRoot: shared };
     };
-    const lines: WalletSummary[] = [];
-    for (let from = 0; from < wallets.length; from += MAX_CONCURRENT_WALLETS) {
-      lines.push(...(await Promise.all(wallets.slice(from, from + MAX_CONCURRENT_WALLETS).map(lineOf))));
+    const summaries: WalletSummary[] = [];
+    for (let offset = 0; offset < wallets.length; offset += MAX_CONCURRENT_WALLETS) {
+      summaries.push(
+        ...(await Promise.all(wallets.slice(offset, offset + MAX_CONCURRENT_WALLETS).map(summariseWallet))),
+      );
     }
-    context.output.result(lines, () => [
-      ...formatTable(lines.map(formatWalletRow), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
-      ...reasons,
-      ...lines.flatMap(({ wallet, sharedRoot }) =>
+    context.output.result(summaries, () => [
+      ...formatTable(summaries.map(formatWalletRow), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
+      ...errorLines,
+      ...summaries.flatMap(({ wallet, sharedRoot }) =>
         formatSharedClusterWarnings(sharedRoot).map((line) => `${wallet}: ${line}`),
       ),
     ]);
-    return getExitStatusForKvStoreErrors(away);
+    return getExitStatusForKvStoreErrors(storeErrors);
   },
 });
 
-function formatWalletRow(line: WalletSummary): string[] {
-  const epoch = line.committed === 0 ? '-' : line.committed.toString();
-  return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, describeWalletState(line)];
+function formatWalletRow(summary: WalletSummary): string[] {
+  const epoch = summary.committed === 0 ? '-' : summary.committed.toString();
+  return [summary.wallet, summary.nodes.join(' '), summary.threshold.toString(), epoch, describeWalletState(summary)];
 }
 
 const ADVICE_LABELS: Readonly<Record<WalletStatusWarning['code'], string>> = {

@@ -24,18 +24,23 @@ interface Stores {
  */
 export async function connectToNodeKvStores(
   context: CommandContext,
-  known: WalletWithConfig,
-  loginAt: OperatorSessionCache = createOperatorSessionCache(context),
+  loadedWallet: WalletWithConfig,
+  getSession: OperatorSessionCache = createOperatorSessionCache(context),
 ): Promise<Stores> {
-  const ids = new Map<string, string>();
+  const clusterIds = new Map<string, string>();
   const reached = await Promise.all(
-    [...known.wallet.nodes.keys()].sort().map(async (node): Promise<MpcNodeKvStoreConnection> => {
+    [...loadedWallet.wallet.nodes.keys()].sort().map(async (node): Promise<MpcNodeKvStoreConnection> => {
       try {
-        const { session, clusterId } = await loginAt(known, node);
-        if (clusterId !== undefined) ids.set(node, clusterId);
+        const { session, clusterId } = await getSession(loadedWallet, node);
+        if (clusterId !== undefined) clusterIds.set(node, clusterId);
         return {
           node,
-          store: createKvShareStore(session, getShareLocation(known, node).mount, known.wallet, context.signal),
+          store: createKvShareStore(
+            session,
+            getShareLocation(loadedWallet, node).mount,
+            loadedWallet.wallet,
+            context.signal,
+          ),
         };
       } catch (error) {
         if (isQuorateError(error) && error.code !== 'cancelled') return { node, fault: error };
@@ -43,16 +48,16 @@ export async function connectToNodeKvStores(
       }
     }),
   );
-  return { reached, shared: known.sharedBy(ids) };
+  return { reached, shared: loadedWallet.sharedBy(clusterIds) };
 }
 
 /**
  * Returns the exit status for the errors from all KV stores. It is "sealed" only if every failing store is sealed, as
  * unsealing would not be enough otherwise.
  */
-export function getExitStatusForKvStoreErrors(faults: readonly Error[]): ExitStatus {
-  if (faults.length === 0) return EXIT.done;
-  return faults.every((one) => isQuorateError(one) && one.exit === EXIT.sealed) ? EXIT.sealed : EXIT.refused;
+export function getExitStatusForKvStoreErrors(errors: readonly Error[]): ExitStatus {
+  if (errors.length === 0) return EXIT.done;
+  return errors.every((one) => isQuorateError(one) && one.exit === EXIT.sealed) ? EXIT.sealed : EXIT.refused;
 }
 
 /**
@@ -60,7 +65,7 @@ export function getExitStatusForKvStoreErrors(faults: readonly Error[]): ExitSta
  * login is rethrown, not retried.
  * @throws QuorateError `usage` (no such node), `cluster-mismatch`, and login errors.
  */
-type OperatorSessionCache = (known: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
+type OperatorSessionCache = (loadedWallet: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
 
 export interface OperatorVaultSession {
   /** The session, in the node's namespace. */
@@ -70,17 +75,17 @@ export interface OperatorVaultSession {
 }
 
 export function createOperatorSessionCache(context: CommandContext): OperatorSessionCache {
-  const logins = new Map<string | undefined, Promise<OperatorVaultSession>>();
-  const open = async (choice: Parameters<typeof logInToCluster>[1]): Promise<OperatorVaultSession> => {
+  const sessionsByCluster = new Map<string | undefined, Promise<OperatorVaultSession>>();
+  const openSession = async (choice: Parameters<typeof logInToCluster>[1]): Promise<OperatorVaultSession> => {
     const { session } = await logInToCluster(context, choice, { unchecked: true });
     return { session, clusterId: await fetchSessionClusterId(context, session) };
   };
-  return async (known, node) => {
-    const { choice, namespace, clusterId: pinned } = getShareLocation(known, node);
-    const login = logins.get(choice.cluster) ?? open(choice);
-    logins.set(choice.cluster, login);
-    const { session, clusterId } = await login;
-    assertNodeClusterId(node, pinned, clusterId);
+  return async (loadedWallet, node) => {
+    const { choice, namespace, clusterId: pinnedClusterId } = getShareLocation(loadedWallet, node);
+    const sessionPromise = sessionsByCluster.get(choice.cluster) ?? openSession(choice);
+    sessionsByCluster.set(choice.cluster, sessionPromise);
+    const { session, clusterId } = await sessionPromise;
+    assertNodeClusterId(node, pinnedClusterId, clusterId);
     return { session: namespace === undefined ? session : session.inNamespace(namespace), clusterId };
   };
 }

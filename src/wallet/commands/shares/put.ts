@@ -4,7 +4,7 @@ import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readFileWithLimit, readSecretDescriptor } from '../../../core/files/files.ts';
+import { readFileWithLimit, readSecretFromFd } from '../../../core/files/files.ts';
 import { decodeText } from '../../../core/text-encoding.ts';
 import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
@@ -73,62 +73,62 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     // A pipe can be read only once, so run every check that does not need the share first.
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
-    const described = parseShareMetadata(values);
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    const metadata = parseShareMetadata(values);
     parseWaitDeadline(values.wait);
-    const connect = await loadMpcNodeWithDeferredLogin(context, known, values);
-    const given = await readNewShare(context, values, described);
+    const connect = await loadMpcNodeWithDeferredLogin(context, loadedWallet, values);
+    const newShare = await readNewShare(context, values, metadata);
     try {
       const node = await connect();
-      const { epoch, commitment } = await stageShare(known.wallet, node, given);
-      given.share.fill(0);
-      const check =
+      const { epoch, commitment } = await stageShare(loadedWallet.wallet, node, newShare);
+      newShare.share.fill(0);
+      const verificationNote =
         commitment === 'checked'
           ? 'it matches its commitment'
-          : known.wallet.verifier?.readsShare === true
+          : loadedWallet.wallet.verifier?.readsShare === true
             ? 'the verifier program accepts the share'
             : "the share's content was not verified";
-      return await reportStagedShare(context, known, node, {
+      return await reportStagedShare(context, loadedWallet, node, {
         epoch,
         wait: values.wait,
-        note: `stored and read back; ${check}`,
+        note: `stored and read back; ${verificationNote}`,
       });
     } finally {
-      given.share.fill(0);
+      newShare.share.fill(0);
     }
   },
 });
 
 function parseShareMetadata(values: Values): ShareMetadata {
   const { scheme, index, commitment, run } = values;
-  const described = {
+  const metadata = {
     scheme: scheme === undefined ? undefined : parseSharingScheme(scheme),
     index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
     run: run === undefined ? undefined : parseMpcRunId(run),
     epoch: parseShareEpoch(values.epoch),
   };
-  if (values['from-json'] !== true) buildNewShare(described, new Uint8Array());
-  return described;
+  if (values['from-json'] !== true) buildNewShare(metadata, new Uint8Array());
+  return metadata;
 }
 
 function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMetadata, share: Uint8Array): NewKeyShare {
   if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
-  const missing = scheme === undefined ? 'scheme' : 'index';
-  throw new QuorateError('usage', `--${missing} is missing`, {
-    hint: `Specify the option, or set "${missing}" in a JSON document and use --from-json.`,
+  const missingField = scheme === undefined ? 'scheme' : 'index';
+  throw new QuorateError('usage', `--${missingField} is missing`, {
+    hint: `Specify the option, or set "${missingField}" in a JSON document and use --from-json.`,
   });
 }
 
-async function readNewShare(context: CommandContext, values: Values, described: ShareMetadata): Promise<NewKeyShare> {
+async function readNewShare(context: CommandContext, values: Values, metadata: ShareMetadata): Promise<NewKeyShare> {
   const isDocument = values['from-json'] === true;
   const bytes = await readInput(context, values, isDocument ? MAX_KEY_SHARE_JSON_BYTES : MAX_MPC_SHARE_BYTES);
-  if (!isDocument) return buildNewShare(described, bytes);
+  if (!isDocument) return buildNewShare(metadata, bytes);
   let document: KeyShareJsonInput | undefined;
   try {
     document = parseKeyShareJson(decodeText(bytes, 'the share document'));
     assertShareSize(document.share);
-    return buildNewShare(mergeShareMetadata(described, document), document.share);
+    return buildNewShare(mergeShareMetadata(metadata, document), document.share);
   } catch (error) {
     document?.share.fill(0);
     throw error;
@@ -139,7 +139,7 @@ async function readNewShare(context: CommandContext, values: Values, described: 
 
 /** Fills in the values that the document lacks from the options. Conflicting values are an error. */
 function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
-  const either = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
+  const mergeField = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
     throw new QuorateError('usage', `--${key} conflicts with the value in the JSON input`, {
@@ -147,11 +147,11 @@ function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): Sh
     });
   };
   return {
-    scheme: either('scheme'),
-    index: either('index'),
-    commitment: either('commitment'),
-    run: either('run'),
-    epoch: either('epoch'),
+    scheme: mergeField('scheme'),
+    index: mergeField('index'),
+    commitment: mergeField('commitment'),
+    run: mergeField('run'),
+    epoch: mergeField('epoch'),
   };
 }
 
@@ -170,7 +170,7 @@ async function readInput(context: CommandContext, values: Values, limit: number)
       throw new QuorateError('file-missing', 'the file given with --share-file does not exist');
     });
   }
-  const secret = await readSecretDescriptor(parseIntegerOption(descriptor, '--share-fd', 0), { limit, form: 'bytes' });
+  const secret = await readSecretFromFd(parseIntegerOption(descriptor, '--share-fd', 0), { limit, form: 'bytes' });
   try {
     return secret.expose((bytes) => Uint8Array.from(bytes));
   } finally {

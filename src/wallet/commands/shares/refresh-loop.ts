@@ -49,24 +49,24 @@ export interface RefreshProgress {
  */
 export async function runShareRefreshUntilDone(
   context: CommandContext,
-  known: WalletWithConfig,
-  opened: MpcNode,
-  until: number,
+  loadedWallet: WalletWithConfig,
+  unwatchedNode: MpcNode,
+  deadline: number,
   { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
 ): Promise<RefreshProgress> {
-  const { wallet } = known;
-  const { node, changed } = watchKvStoreChanges(opened);
+  const { wallet } = loadedWallet;
+  const { node, changed } = watchKvStoreChanges(unwatchedNode);
   const did = [...done];
   let waitsFor: PendingShareRefreshPhase | undefined;
   for (;;) {
-    const taken = await runRefreshSteps(wallet, node);
-    did.push(...taken.steps);
-    const isNews = taken.waitsFor !== waitsFor;
-    waitsFor = taken.waitsFor;
-    if (waitsFor === undefined || Date.now() >= until) break;
-    if (isNews) context.output.say(describeWait(waitsFor));
-    for (let pause = INITIAL_POLL_INTERVAL_MS; Date.now() < until; pause = nextPollInterval(pause)) {
-      await sleepUnlessCancelled(pause, context.signal);
+    const result = await runRefreshSteps(wallet, node);
+    did.push(...result.steps);
+    const hasPhaseChanged = result.waitsFor !== waitsFor;
+    waitsFor = result.waitsFor;
+    if (waitsFor === undefined || Date.now() >= deadline) break;
+    if (hasPhaseChanged) context.output.say(describeWait(waitsFor));
+    for (let intervalMs = INITIAL_POLL_INTERVAL_MS; Date.now() < deadline; intervalMs = nextPollInterval(intervalMs)) {
+      await sleepUnlessCancelled(intervalMs, context.signal);
       if (await changed()) break;
     }
   }
@@ -94,10 +94,10 @@ async function collectRefreshWarnings(
   staged: number | undefined,
 ): Promise<string[]> {
   const { view } = await readNodeWalletState(wallet, node);
-  const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
+  const isRefreshInProgress = waitsFor === 'staging' || waitsFor === 'signatures';
   if (
     staged !== undefined &&
-    !isOpen &&
+    !isRefreshInProgress &&
     view.committed < staged &&
     (view.epochs.get(staged)?.abandoned.size ?? 0) > 0
   ) {
@@ -110,15 +110,16 @@ async function collectRefreshWarnings(
     );
   }
   const current = view.epochs.get(view.committed);
-  const loss = current && !isOpen ? await findShareLossError(wallet, node, current) : undefined;
+  const lossError = current && !isRefreshInProgress ? await findShareLossError(wallet, node, current) : undefined;
   // With a spare node, reporting the loss is a regular step towards the next epoch.
-  if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
+  if (lossError !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw lossError;
   // Once this node has retired the earlier epoch, the other nodes' retirements need no warning: they will follow.
-  const keeps = current !== undefined && listNodesKeepingPreviousShare(wallet, view, current).includes(node.name);
-  const shown = {
-    'epoch-kept': keeps && waitsFor === undefined,
+  const keepsPreviousShare =
+    current !== undefined && listNodesKeepingPreviousShare(wallet, view, current).includes(node.name);
+  const isShown = {
+    'epoch-kept': keepsPreviousShare && waitsFor === undefined,
     'backup-missing': waitsFor === 'backups',
-    'share-lost': !isOpen,
+    'share-lost': !isRefreshInProgress,
     'attempts-differ': true,
     'no-evidence': false,
     'store-rolled-back': false,
@@ -126,24 +127,24 @@ async function collectRefreshWarnings(
   };
   return [
     ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT_WARNING] : []),
-    ...listWalletStatusWarnings(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
+    ...listWalletStatusWarnings(wallet, view).flatMap(({ code, text }) => (isShown[code] ? [text] : [])),
   ];
 }
 
-/** Prints the command's result. @param more further keys for the JSON. @returns 3 while the node waits for others. */
+/** Prints the command's result. @param extraFields further keys for the JSON. @returns 3 while the node waits for others. */
 export function reportRefreshProgress(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   node: MpcNode,
   progress: RefreshProgress,
-  more: object = {},
+  extraFields: object = {},
 ): ExitStatus {
   const { did, waitsFor, warnings } = progress;
   const lines = [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
-  const result = { wallet: known.wallet.name, node: node.name, ...more, did, waitsFor: waitsFor ?? null };
+  const result = { wallet: loadedWallet.wallet.name, node: node.name, ...extraFields, did, waitsFor: waitsFor ?? null };
   context.output.result(result, () => (lines.length === 0 ? ['nothing to do'] : lines));
   for (const warning of warnings) context.output.warn(warning);
-  warnIfNoRedundancy(context, known);
+  warnIfNoRedundancy(context, loadedWallet);
   return waitsFor === undefined ? EXIT.done : EXIT.sealed;
 }
 
@@ -159,11 +160,11 @@ export function watchKvStoreChanges({ store, ...node }: MpcNode): {
   readonly node: MpcNode;
   readonly changed: () => Promise<boolean>;
 } {
-  let seen: readonly PublishedEpochStatement[] = [];
-  const statements = async (): Promise<readonly PublishedEpochStatement[]> => (seen = await store.statements());
+  let lastRead: readonly PublishedEpochStatement[] = [];
+  const statements = async (): Promise<readonly PublishedEpochStatement[]> => (lastRead = await store.statements());
   return {
     node: { ...node, store: { ...store, statements } },
-    changed: async () => !isDeepStrictEqual(seen, await store.statements()),
+    changed: async () => !isDeepStrictEqual(lastRead, await store.statements()),
   };
 }
 
@@ -179,13 +180,17 @@ export async function runRefreshSteps(
   for (;;) {
     const step = await runNextRefreshStep(wallet, node);
     if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
-    const words = describeStep(step);
-    if (steps.includes(words)) {
-      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but its KV store does not show this step`, {
-        hint: "Check in Vault's policies whether another client can write to the KV store, and try again. Nothing is lost.",
-      });
+    const description = describeStep(step);
+    if (steps.includes(description)) {
+      throw new QuorateError(
+        'outcome-unknown',
+        `${node.name} ${description}, but its KV store does not show this step`,
+        {
+          hint: "Check in Vault's policies whether another client can write to the KV store, and try again. Nothing is lost.",
+        },
+      );
     }
-    steps.push(words);
+    steps.push(description);
   }
 }
 
@@ -197,12 +202,12 @@ function describeStep({ did, epoch }: Exclude<RefreshStepResult, { did: 'nothing
 }
 
 /** Returns the next backoff interval. Statements follow each other quickly, but an offline node can take hours. */
-export function nextPollInterval(pause: number): number {
-  return Math.min(2 * pause, MAX_POLL_INTERVAL_MS);
+export function nextPollInterval(intervalMs: number): number {
+  return Math.min(2 * intervalMs, MAX_POLL_INTERVAL_MS);
 }
 
-export async function sleepUnlessCancelled(milliseconds: number, signal: AbortSignal): Promise<void> {
-  await sleep(milliseconds, undefined, { signal }).catch(() => {
+export async function sleepUnlessCancelled(delayMs: number, signal: AbortSignal): Promise<void> {
+  await sleep(delayMs, undefined, { signal }).catch(() => {
     throw new QuorateError('cancelled', 'cancelled; nothing is lost, and you can continue at any time');
   });
 }

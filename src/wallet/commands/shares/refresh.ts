@@ -63,7 +63,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const until = parseWaitDeadline(values.wait);
+    const deadline = parseWaitDeadline(values.wait);
     if ((values.abandon ?? values.republish) !== undefined && values.node === undefined) {
       throw new QuorateError('usage', '--abandon and --republish must be run on an MPC node, with --node');
     }
@@ -71,58 +71,58 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--next requires --wait, and cannot be combined with --node');
     }
     if (values.node === undefined) {
-      return copyStatements(context, await loadConfiguredWallet(context, name, values), until, values.next === true);
+      return copyStatements(context, await loadConfiguredWallet(context, name, values), deadline, values.next === true);
     }
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
-    const node = await loadMpcNodeAndLogIn(context, known, values);
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     const done: string[] = [];
     if (values.republish === true) {
       context.output.say(
-        `republished the nodes' signed approval of key share epoch ${await republishCommitRecord(known.wallet, node)}`,
+        `republished the nodes' signed approval of key share epoch ${await republishCommitRecord(loadedWallet.wallet, node)}`,
       );
     }
     if (values.abandon !== undefined) {
       const epoch = parseIntegerOption(values.abandon, '--abandon');
-      const what = await abandonRefreshOrLostShare(known.wallet, node, epoch);
-      done.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
+      const abandoned = await abandonRefreshOrLostShare(loadedWallet.wallet, node, epoch);
+      done.push(`abandoned ${abandoned === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
     }
     return reportRefreshProgress(
       context,
-      known,
+      loadedWallet,
       node,
-      await runShareRefreshUntilDone(context, known, node, until, { done }),
+      await runShareRefreshUntilDone(context, loadedWallet, node, deadline, { done }),
     );
   },
 });
 
 async function copyStatements(
   context: CommandContext,
-  known: ConfiguredWallet,
-  until: number,
-  next: boolean,
+  loadedWallet: ConfiguredWallet,
+  deadline: number,
+  waitForNextEpoch: boolean,
 ): Promise<ExitStatus> {
-  const { wallet } = known;
-  const { reached, shared } = await connectToNodeKvStores(context, known);
+  const { wallet } = loadedWallet;
+  const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
   const check = verifyStagedEpochs(context, wallet);
-  let before: readonly PublishedEpochStatement[] | undefined;
-  let wanted: number | undefined;
-  for (let pause = INITIAL_POLL_INTERVAL_MS; ; pause = nextPollInterval(pause)) {
-    const gathered = await syncSignedStatements(wallet, reached, check);
-    const status = computeWalletStatus(wallet, computeWalletState(wallet, gathered.statements));
-    wanted ??= status.committed + (next ? 1 : 0);
-    const isDone = status.settled && status.committed >= wanted;
-    if (isDone || Date.now() >= until) {
-      const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
-      reportWalletStatus(context, known, copied, shared, { carried: gathered.carried });
-      if (status.committed < wanted)
+  let previousStatements: readonly PublishedEpochStatement[] | undefined;
+  let targetEpoch: number | undefined;
+  for (let intervalMs = INITIAL_POLL_INTERVAL_MS; ; intervalMs = nextPollInterval(intervalMs)) {
+    const collected = await syncSignedStatements(wallet, reached, check);
+    const status = computeWalletStatus(wallet, computeWalletState(wallet, collected.statements));
+    targetEpoch ??= status.committed + (waitForNextEpoch ? 1 : 0);
+    const isDone = status.settled && status.committed >= targetEpoch;
+    if (isDone || Date.now() >= deadline) {
+      const copied = { ...collected, lacks: new Map([...collected.lacks].map(([node]) => [node, 0])) };
+      reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
+      if (status.committed < targetEpoch)
         context.output.warn('the MPC nodes did not all approve new key shares before --wait expired');
-      if (gathered.faults.size > 0) return getExitStatusForKvStoreErrors([...gathered.faults.values()]);
+      if (collected.faults.size > 0) return getExitStatusForKvStoreErrors([...collected.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
-    if (before === undefined) context.output.say('waiting for the nodes');
-    if (!isDeepStrictEqual(before, gathered.statements)) pause = INITIAL_POLL_INTERVAL_MS;
-    before = gathered.statements;
-    await sleepUnlessCancelled(pause, context.signal);
+    if (previousStatements === undefined) context.output.say('waiting for the nodes');
+    if (!isDeepStrictEqual(previousStatements, collected.statements)) intervalMs = INITIAL_POLL_INTERVAL_MS;
+    previousStatements = collected.statements;
+    await sleepUnlessCancelled(intervalMs, context.signal);
   }
 }
 
@@ -136,16 +136,22 @@ function verifyStagedEpochs(
   wallet: Wallet,
 ): (statements: readonly PublishedEpochStatement[]) => Promise<void> {
   const { verifier } = wallet;
-  const passed = new Set<number>();
+  const verifiedEpochs = new Set<number>();
   return async (statements) => {
     if (verifier === undefined || verifier.readsShare) return;
     const { epochs, committed } = computeWalletState(wallet, statements);
-    for (const one of epochs.values()) {
-      const headers = [...one.staged.values()].map(({ header }) => header);
-      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(one);
-      if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isVerifiableScheme(scheme))) continue;
+    for (const epochState of epochs.values()) {
+      const headers = [...epochState.staged.values()].map(({ header }) => header);
+      const isComplete =
+        epochState.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(epochState);
+      if (
+        !isComplete ||
+        verifiedEpochs.has(epochState.epoch) ||
+        headers.some(({ scheme }) => isVerifiableScheme(scheme))
+      )
+        continue;
       await verifyCommitmentWithExternalProgram(context, verifier.program, headers);
-      passed.add(one.epoch);
+      verifiedEpochs.add(epochState.epoch);
     }
   };
 }

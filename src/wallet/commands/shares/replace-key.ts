@@ -43,16 +43,16 @@ export const command = defineCommand({
         'specify --node, and --key with the key that quorate shares enroll printed on that node',
       );
     }
-    const known = await loadConfiguredWallet(context, name, values);
-    getShareLocation(known, node);
-    const { wallet } = known;
-    const old = wallet.nodes.get(node) ?? '';
-    if (old === key) {
-      const signs = findKvStoreAnomalies(
+    const loadedWallet = await loadConfiguredWallet(context, name, values);
+    getShareLocation(loadedWallet, node);
+    const { wallet } = loadedWallet;
+    const oldKey = wallet.nodes.get(node) ?? '';
+    if (oldKey === key) {
+      const anomalies = findKvStoreAnomalies(
         wallet,
-        await collectSignedStatements(wallet, (await connectToNodeKvStores(context, known)).reached),
+        await collectSignedStatements(wallet, (await connectToNodeKvStores(context, loadedWallet)).reached),
       );
-      if (signs.unknownSigners.includes(node)) {
+      if (anomalies.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
           `quorate.yaml has ${node}'s new signing key, but lacks the old key, which is needed to verify the node's earlier signatures`,
@@ -71,12 +71,14 @@ export const command = defineCommand({
         hint: 'Create a new signing key with quorate shares enroll, in a folder that has none.',
       });
     }
-    const given = values['last-epoch'];
+    const lastEpochOption = values['last-epoch'];
     const lastEpoch =
-      given === undefined ? await findLastEpoch(context, known, node) : parseIntegerOption(given, '--last-epoch', 0);
+      lastEpochOption === undefined
+        ? await findLastEpoch(context, loadedWallet, node)
+        : parseIntegerOption(lastEpochOption, '--last-epoch', 0);
     const config = (await context.config()) as Config;
     const text = withNewKey(config.text, ['wallets', name, 'nodes', node], key, {
-      'key': old,
+      'key': oldKey,
       'last-epoch': lastEpoch,
     });
     for (const line of diffLines(config.text, text)) context.output.say(line);
@@ -88,8 +90,8 @@ export const command = defineCommand({
     await rewriteFile(config.file, text);
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
       `${node} has a new key in quorate.yaml. The old key is valid up to key share epoch ${lastEpoch}.`,
-      ...nextSteps(known, node).flatMap(([text, command], at) => [
-        ...wrapWithHangingIndent(`  ${at + 1}. `, text),
+      ...nextSteps(loadedWallet, node).flatMap(([text, command], index) => [
+        ...wrapWithHangingIndent(`  ${index + 1}. `, text),
         ...(command === undefined ? [] : [`       ${command}`]),
       ]),
     ]);
@@ -101,23 +103,23 @@ export const command = defineCommand({
  * Returns the last epoch that the node signed a statement about. The node's own KV store may be lost with it, but every
  * epoch that can be committed is also staged in the other stores.
  */
-async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, node: string): Promise<number> {
-  const { wallet } = known;
+async function findLastEpoch(context: CommandContext, loadedWallet: ConfiguredWallet, node: string): Promise<number> {
+  const { wallet } = loadedWallet;
   const { statements, faults } = await collectSignedStatements(
     wallet,
-    (await connectToNodeKvStores(context, known)).reached,
+    (await connectToNodeKvStores(context, loadedWallet)).reached,
   );
-  for (const [other, { message }] of faults) {
-    if (other === node) continue;
-    throw new QuorateError('server-unreachable', `cannot read ${other}'s KV store: ${message}`, {
-      hint: `quorate reads ${other}'s KV store to find the last epoch (version of the key shares) that the old key signed. If the store is permanently lost, set --last-epoch to the last backup's epoch.`,
+  for (const [otherNode, { message }] of faults) {
+    if (otherNode === node) continue;
+    throw new QuorateError('server-unreachable', `cannot read ${otherNode}'s KV store: ${message}`, {
+      hint: `quorate reads ${otherNode}'s KV store to find the last epoch (version of the key shares) that the old key signed. If the store is permanently lost, set --last-epoch to the last backup's epoch.`,
     });
   }
-  const last = Math.max(
+  const lastEpoch = Math.max(
     0,
     ...statements.filter((one) => one.node === node).map((one) => getVerifiedStatementEpoch(wallet, one) ?? 0),
   );
-  if (last > 0) return last;
+  if (lastEpoch > 0) return lastEpoch;
   throw new QuorateError(
     'epoch-uncommitted',
     `cannot determine the last key share epoch that ${node}'s current signing key signed: no KV store has a signature by that key`,
@@ -127,8 +129,8 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
   );
 }
 
-function withNewKey(text: string, node: readonly string[], key: string, former: object): string {
-  const replaced = replaceYamlString(text, [...node, 'signing-key'], key);
+function withNewKey(text: string, nodePath: readonly string[], key: string, formerKey: object): string {
+  const replaced = replaceYamlString(text, [...nodePath, 'signing-key'], key);
   if (replaced === undefined) {
     throw new QuorateError(
       'document-invalid',
@@ -138,29 +140,29 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
       },
     );
   }
-  const list = [...node, 'former-signing-keys'];
-  return hasYamlEntry(replaced, list)
-    ? appendYaml(replaced, list, [former])
-    : appendYaml(replaced, node, { 'former-signing-keys': [former] });
+  const listPath = [...nodePath, 'former-signing-keys'];
+  return hasYamlEntry(replaced, listPath)
+    ? appendYaml(replaced, listPath, [formerKey])
+    : appendYaml(replaced, nodePath, { 'former-signing-keys': [formerKey] });
 }
 
 function nextSteps(
   { wallet, tlsRoots }: ConfiguredWallet,
   node: string,
 ): (readonly [text: string, command?: string])[] {
-  const on = `${wallet.name} --node ${node}`;
-  const root = [
+  const nodeArgs = `${wallet.name} --node ${node}`;
+  const tlsRootStep = [
     `On ${node}, create its new TLS root certificate (tls-root in quorate.yaml):`,
-    `quorate node tls ${on} --root`,
+    `quorate node tls ${nodeArgs} --root`,
   ] as const;
   return [
-    ...(tlsRoots.has(node) ? [root] : []),
+    ...(tlsRoots.has(node) ? [tlsRootStep] : []),
     [
       'Review the file, and distribute it to every node, operator and custodian. Regenerate the units and manifests. The other nodes can keep running.',
     ],
     ["Update the nodes' KV stores:", `quorate shares refresh ${wallet.name}`],
-    [`On ${node}, check its share:`, `quorate shares verify ${on}`],
-    [`If the share is lost, restore it on ${node}:`, `quorate shares restore ${on} --backup DIR`],
+    [`On ${node}, check its share:`, `quorate shares verify ${nodeArgs}`],
+    [`If the share is lost, restore it on ${node}:`, `quorate shares restore ${nodeArgs} --backup DIR`],
     ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],
   ];
 }

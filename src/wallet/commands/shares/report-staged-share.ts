@@ -28,18 +28,20 @@ export function parseShareEpoch(text: string | undefined): number | undefined {
 /** Prints that an epoch is staged. With `wait`, also runs the node's refresh steps until they finish. */
 export async function reportStagedShare(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   node: MpcNode,
   { epoch, wait, note }: { readonly epoch: number; readonly wait: string | undefined; readonly note: string },
 ): Promise<ExitStatus> {
-  const result = { wallet: known.wallet.name, node: node.name, epoch, staged: true };
-  const line = `staged epoch ${epoch} of ${known.wallet.name}: ${note}`;
+  const result = { wallet: loadedWallet.wallet.name, node: node.name, epoch, staged: true };
+  const line = `staged epoch ${epoch} of ${loadedWallet.wallet.name}: ${note}`;
   if (wait === undefined) {
     context.output.result(result, () => [line]);
-    warnIfNoRedundancy(context, known);
+    warnIfNoRedundancy(context, loadedWallet);
     return EXIT.done;
   }
   context.output.say(line);
-  const progress = await runShareRefreshUntilDone(context, known, node, parseWaitDeadline(wait), { staged: epoch });
-  return reportRefreshProgress(context, known, node, progress, result);
+  const progress = await runShareRefreshUntilDone(context, loadedWallet, node, parseWaitDeadline(wait), {
+    staged: epoch,
+  });
+  return reportRefreshProgress(context, loadedWallet, node, progress, result);
 }

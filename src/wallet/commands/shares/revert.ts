@@ -28,12 +28,12 @@ export const command = defineCommand({
         hint: 'Run quorate shares status to see which key share versions (epochs) are still kept.',
       });
     }
-    const [to, next] = [parseIntegerOption(values.to, '--to'), parseShareEpoch(values.epoch)];
+    const [to, newEpoch] = [parseIntegerOption(values.to, '--to'), parseShareEpoch(values.epoch)];
     parseWaitDeadline(values.wait);
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
-    const node = await loadMpcNodeAndLogIn(context, known, values);
-    const { epoch } = await prepareShareRevert(known.wallet, node, to, next);
-    return reportStagedShare(context, known, node, {
+    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
+    const { epoch } = await prepareShareRevert(loadedWallet.wallet, node, to, newEpoch);
+    return reportStagedShare(context, loadedWallet, node, {
       epoch,
       wait: values.wait,
       note: `reverts to the key share of epoch ${to}`,

@@ -18,7 +18,7 @@ import {
   findObsoleteNodeResources,
   groupNodesByNamespace,
   type ObsoleteNodeResources,
-  type MpcNodeVaultAdminSession,
+  type NodeAdminSession,
 } from '../../setup/obsolete-resources.ts';
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
@@ -71,20 +71,22 @@ export const command = defineCommand({
         hint: 'Omit one of the two options.',
       });
     }
-    const known = await loadConfiguredWallet(context, name, values);
-    assertNoSharedCustodians(name, known.config.nodes);
-    const nodes = await logInAtNodes(context, known, values.node ?? Object.keys(known.config.nodes));
-    const ids = new Map(nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])));
-    const shared = known.sharedBy(ids);
-    const pins = await listUnpinnedClusterHints(context, known, ids);
-    const found = await searchLeftovers(context, name, nodes);
-    const warnings = found.flatMap((one) => one.warnings);
+    const loadedWallet = await loadConfiguredWallet(context, name, values);
+    assertNoSharedCustodians(name, loadedWallet.config.nodes);
+    const nodes = await logInAtNodes(context, loadedWallet, values.node ?? Object.keys(loadedWallet.config.nodes));
+    const clusterIds = new Map(
+      nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])),
+    );
+    const sharedClusters = loadedWallet.sharedBy(clusterIds);
+    const pinHints = await listUnpinnedClusterHints(context, loadedWallet, clusterIds);
+    const obsoleteResources = await searchLeftovers(context, name, nodes);
+    const warnings = obsoleteResources.flatMap((one) => one.warnings);
     const secretIds =
       folder === undefined
         ? undefined
-        : await planSecretIdFiles(name, known.config, nodes, resolve(context.cwd, folder));
+        : await planSecretIdFiles(name, loadedWallet.config, nodes, resolve(context.cwd, folder));
     if (secretIds?.length === 0) warnings.push('no secret id was issued: none of the nodes has an AppRole role');
-    const missing = secretIds?.filter(({ exists }) => !exists) ?? [];
+    const missingSecretIds = secretIds?.filter(({ exists }) => !exists) ?? [];
 
     const targets: ServerSetupPlan[] = [];
     for (const one of nodes) {
@@ -96,33 +98,41 @@ export const command = defineCommand({
         );
       }
       const created = changes.filter(({ state }) => state === 'new').map(({ resource }) => resource.path);
-      const dead = secretIds?.find((file) => file.node === node && file.exists && created.includes(file.rolePath));
-      if (dead !== undefined) {
+      const invalidSecretId = secretIds?.find(
+        (file) => file.node === node && file.exists && created.includes(file.rolePath),
+      );
+      if (invalidSecretId !== undefined) {
         warnings.push(
-          `the secret id in ${dead.file} is invalid, because it was issued before ${node}'s role was created: move the file away, and run this command again`,
+          `the secret id in ${invalidSecretId.file} is invalid, because it was issued before ${node}'s role was created: move the file away, and run this command again`,
         );
       }
-      const issued = missing.filter((file) => file.node === node).map(({ rolePath }) => `${rolePath}/secret-id`);
+      const secretIdPaths = missingSecretIds
+        .filter((file) => file.node === node)
+        .map(({ rolePath }) => `${rolePath}/secret-id`);
       targets.push({
         node,
         session,
         changes,
-        leftovers: found.find((leftovers) => leftovers.node === node)?.leftovers ?? [],
-        announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate shares setup', [...paths, ...issued]),
+        leftovers: obsoleteResources.find((leftovers) => leftovers.node === node)?.leftovers ?? [],
+        announce: (paths) =>
+          recordPlannedVaultChanges(context, session, 'quorate shares setup', [...paths, ...secretIdPaths]),
       });
     }
     for (const warning of warnings) context.output.warn(warning);
-    warnIfNoRedundancy(context, known);
+    warnIfNoRedundancy(context, loadedWallet);
     if (context.output.format === 'table') {
-      for (const { node, file } of missing) context.output.say(`${node}: ${file} (new secret id)`);
+      for (const { node, file } of missingSecretIds) context.output.say(`${node}: ${file} (new secret id)`);
     }
     return await applyVaultSetupFile(context, {
       targets,
       check,
       yes: values.yes === true,
-      again: missing.length === 0 ? undefined : `Issue a secret id for ${missing.map(({ node }) => node).join(', ')}?`,
+      again:
+        missingSecretIds.length === 0
+          ? undefined
+          : `Issue a secret id for ${missingSecretIds.map(({ node }) => node).join(', ')}?`,
       finish: async () => {
-        for (const one of missing) {
+        for (const one of missingSecretIds) {
           await issueSecretId(one, context.signal);
           context.output.say(`issued   ${one.node}: ${one.file}`);
         }
@@ -130,14 +140,18 @@ export const command = defineCommand({
       details: () => ({
         keys: {
           wallet: name,
-          clusters: Object.fromEntries(ids),
-          sharedRoot: shared,
+          clusters: Object.fromEntries(clusterIds),
+          sharedRoot: sharedClusters,
           ...(warnings.length > 0 && { warnings }),
           ...(secretIds !== undefined && {
             secretIds: secretIds.map(({ node, file, exists }) => ({ node, file, state: exists ? 'kept' : 'issued' })),
           }),
         },
-        lines: [...(secretIds ?? []).map(describeSecretId), ...formatSharedClusterWarnings(shared), ...pins],
+        lines: [
+          ...(secretIds ?? []).map(describeSecretId),
+          ...formatSharedClusterWarnings(sharedClusters),
+          ...pinHints,
+        ],
       }),
     });
   },
@@ -145,15 +159,15 @@ export const command = defineCommand({
 
 async function logInAtNodes(
   context: CommandContext,
-  known: ConfiguredWallet,
+  loadedWallet: ConfiguredWallet,
   names: readonly string[],
-): Promise<MpcNodeVaultAdminSession[]> {
+): Promise<NodeAdminSession[]> {
   // Reject a mistyped name before any login asks for a password.
-  for (const node of names) getShareLocation(known, node);
-  const loginAt = createOperatorSessionCache(context);
-  const nodes: MpcNodeVaultAdminSession[] = [];
-  for (const [node, config] of Object.entries(known.config.nodes)) {
-    if (names.includes(node)) nodes.push({ node, config, ...(await loginAt(known, node)) });
+  for (const node of names) getShareLocation(loadedWallet, node);
+  const getSession = createOperatorSessionCache(context);
+  const nodes: NodeAdminSession[] = [];
+  for (const [node, config] of Object.entries(loadedWallet.config.nodes)) {
+    if (names.includes(node)) nodes.push({ node, config, ...(await getSession(loadedWallet, node)) });
   }
   return nodes;
 }
@@ -162,25 +176,27 @@ async function logInAtNodes(
 async function searchLeftovers(
   context: CommandContext,
   wallet: string,
-  nodes: readonly MpcNodeVaultAdminSession[],
+  nodes: readonly NodeAdminSession[],
 ): Promise<ObsoleteNodeResources[]> {
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
-  const searchAt = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
+  const searchOrWarn = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
     findStaleResourcesOrWarn(context, `roles and policies on the cluster of ${node}`, find);
-  const readable = [];
+  const nodesWithMounts = [];
   for (const one of nodes) {
-    readable.push(
-      ...(await searchAt(one.node, async () => [{ ...one, mounts: await readAuthMounts(one.session, signal) }])),
+    nodesWithMounts.push(
+      ...(await searchOrWarn(one.node, async () => [{ ...one, mounts: await readAuthMounts(one.session, signal) }])),
     );
   }
-  const found: ObsoleteNodeResources[] = [];
-  for (const namespace of groupNodesByNamespace(readable)) {
-    found.push(
-      ...(await searchAt(namespace.nodes[0].node, () => findObsoleteNodeResources(wallets, wallet, namespace, signal))),
+  const obsoleteResources: ObsoleteNodeResources[] = [];
+  for (const namespace of groupNodesByNamespace(nodesWithMounts)) {
+    obsoleteResources.push(
+      ...(await searchOrWarn(namespace.nodes[0].node, () =>
+        findObsoleteNodeResources(wallets, wallet, namespace, signal),
+      )),
     );
   }
-  return found;
+  return obsoleteResources;
 }
 
 /**
@@ -190,7 +206,7 @@ async function searchLeftovers(
 async function compareNode(
   context: CommandContext,
   wallet: string,
-  { node, config, session }: MpcNodeVaultAdminSession,
+  { node, config, session }: NodeAdminSession,
   check: boolean,
 ): Promise<{ readonly changes: readonly ResourceChange[]; readonly lacksParts: boolean }> {
   const { role, mount } = config;
@@ -200,8 +216,8 @@ async function compareNode(
   const path = getAclPolicyPath(getNodePolicyName(wallet, node));
   const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
   if (check && index !== -1) {
-    const earlier = createVaultResource(path, { policy: renderLegacyNodePolicy(mount, wallet) });
-    const change = await diffResource(session, earlier, context.signal);
+    const legacyPolicy = createVaultResource(path, { policy: renderLegacyNodePolicy(mount, wallet) });
+    const change = await diffResource(session, legacyPolicy, context.signal);
     if (change.state === 'same') return { changes: changes.with(index, change), lacksParts: true };
   }
   return { changes, lacksParts: false };
@@ -217,10 +233,10 @@ function describeSecretId({ node, file, exists }: SecretIdFile): string {
 async function listUnpinnedClusterHints(
   context: CommandContext,
   { config }: ConfiguredWallet,
-  ids: ReadonlyMap<string, string>,
+  clusterIds: ReadonlyMap<string, string>,
 ): Promise<string[]> {
   const clusters = (await context.config())?.clusters ?? {};
-  return [...ids].flatMap(([node, id]) => {
+  return [...clusterIds].flatMap(([node, id]) => {
     const cluster = config.nodes[node]?.cluster ?? '';
     if (clusters[cluster]?.['cluster-id'] !== undefined) return [];
     return [`add the id of ${cluster} to quorate.yaml: cluster-id: ${id}`];

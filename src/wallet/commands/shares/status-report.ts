@@ -15,39 +15,42 @@ import {
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
 
-/** Prints a wallet's status as the command's result. @param extra more keys for the JSON. */
+/** Prints a wallet's status as the command's result. @param extraFields more keys for the JSON. */
 export function reportWalletStatus(
   context: CommandContext,
-  known: ConfiguredWallet,
-  gathered: CollectedSignedStatements,
-  shared: SameClusterNodeGroups,
-  extra: object = {},
+  loadedWallet: ConfiguredWallet,
+  collected: CollectedSignedStatements,
+  sharedClusters: SameClusterNodeGroups,
+  extraFields: object = {},
 ): void {
-  const { wallet, config } = known;
-  const { lacks, faults } = gathered;
-  const view = computeWalletState(wallet, gathered.statements);
-  const signs = findKvStoreAnomalies(wallet, gathered);
-  const status = computeWalletStatus(wallet, view, signs);
-  const sites = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
+  const { wallet, config } = loadedWallet;
+  const { lacks, faults } = collected;
+  const walletState = computeWalletState(wallet, collected.statements);
+  const anomalies = findKvStoreAnomalies(wallet, collected);
+  const status = computeWalletStatus(wallet, walletState, anomalies);
+  const locations = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
     // Two names in quorate.yaml can refer to the same cluster.
-    const [first = node] = shared.find((group) => group.includes(node)) ?? [];
+    const [first = node] = sharedClusters.find((group) => group.includes(node)) ?? [];
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
   });
-  const current = treatRollbacksAsShareLoss(view, signs).epochs.get(view.committed);
-  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, sites);
+  const current = treatRollbacksAsShareLoss(walletState, anomalies).epochs.get(walletState.committed);
+  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations);
   const nodes = status.nodes.map((one) => ({
     ...one,
     ...(faults.has(one.node) ? { fault: faults.get(one.node) } : { lacks: lacks.get(one.node) }),
   }));
-  context.output.result({ wallet: wallet.name, ...status, nodes, survival, ...extra, sharedRoot: shared }, (width) => [
-    ...nodeLines(status, gathered, width),
-    '',
-    ...stateLines(context, status),
-    ...survivalLines(context, survival),
-    ...formatSharedClusterWarnings(shared),
-  ]);
-  warnIfNoRedundancy(context, known);
+  context.output.result(
+    { wallet: wallet.name, ...status, nodes, survival, ...extraFields, sharedRoot: sharedClusters },
+    (width) => [
+      ...nodeLines(status, collected, width),
+      '',
+      ...stateLines(context, status),
+      ...survivalLines(context, survival),
+      ...formatSharedClusterWarnings(sharedClusters),
+    ],
+  );
+  warnIfNoRedundancy(context, loadedWallet);
 }
 
 /** Warns if one loss can destroy the wallet. Silent without quorate.yaml, which says whether the risk is accepted. */
@@ -68,13 +71,13 @@ const COLUMNS = [
 
 /** Renders the table of nodes. Omits empty optional columns, to keep it narrow. */
 function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedSignedStatements, width: number): string[] {
-  const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
-  const store = (node: string): string => {
+  const columns = COLUMNS.filter(([, key], index) => index < 3 || nodes.some((one) => one[key].length > 0));
+  const describeStore = (node: string): string => {
     const missing = lacks.get(node) ?? 0;
     if (faults.has(node)) return 'not read';
     return missing === 0 ? 'up to date' : `lacks ${formatCount(missing, 'statement', 'statements')}`;
   };
-  const rows = nodes.map((one) => [one.node, ...columns.map(([, key]) => one[key].join(' ')), store(one.node)]);
+  const rows = nodes.map((one) => [one.node, ...columns.map(([, key]) => one[key].join(' ')), describeStore(one.node)]);
   return [
     ...formatTableToWidth(rows, ['node', ...columns.map(([title]) => title), 'store'], width),
     ...[...faults].flatMap(([node, { message }]) => wrapLines(`${node}: ${message}`)),
@@ -84,9 +87,9 @@ function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedSignedSt
 function stateLines({ output: { paint } }: CommandContext, status: WalletStatus): string[] {
   const committed = status.committed === 0 ? 'no epoch is committed' : `epoch ${status.committed} is committed`;
   const next = status.next === undefined ? '' : `; epoch ${status.next} is in progress`;
-  const isEverywhere = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));
+  const isUsedByAllNodes = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));
   return [
-    `${committed}${next}${isEverywhere ? ', by all nodes' : ''}`,
+    `${committed}${next}${isUsedByAllNodes ? ', by all nodes' : ''}`,
     ...(status.publicKey === undefined ? [] : [`public key ${status.publicKey}`]),
     ...status.nodes
       .filter(({ contradicted }) => contradicted.length > 0)
@@ -109,7 +112,7 @@ const LOSS_LABELS: Readonly<Record<WalletLossTolerance['loss'], string>> = {
 
 function survivalLines({ output: { paint } }: CommandContext, survival: readonly WalletLossTolerance[]): string[] {
   if (survival.length === 0) return [];
-  const words = {
+  const verdictLabels = {
     'yes': paint.good('yes    '),
     'no': paint.bad('NO     '),
     'unknown': paint.warn('unknown'),
@@ -119,7 +122,7 @@ function survivalLines({ output: { paint } }: CommandContext, survival: readonly
     '',
     "According to the nodes' reports, the wallet survives the loss of:",
     ...survival.flatMap(({ loss, survives, reason }) =>
-      wrapWithHangingIndent(`  ${LOSS_LABELS[loss].padEnd(15)}${words[survives]}  `, reason),
+      wrapWithHangingIndent(`  ${LOSS_LABELS[loss].padEnd(15)}${verdictLabels[survives]}  `, reason),
     ),
   ];
 }

@@ -25,20 +25,20 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const known = await loadConfiguredWallet(context, name, values);
-    const { reached, shared } = await connectToNodeKvStores(context, known);
-    const gathered = await collectSignedStatements(known.wallet, reached);
+    const loadedWallet = await loadConfiguredWallet(context, name, values);
+    const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
+    const collected = await collectSignedStatements(loadedWallet.wallet, reached);
     if (values.export !== undefined) {
-      const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(gathered.lists) })}\n`;
+      const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(collected.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);
-      const away = [...gathered.faults.keys()];
-      if (away.length > 0) {
+      const unreadNodes = [...collected.faults.keys()];
+      if (unreadNodes.length > 0) {
         context.output.warn(
-          `the export has no data from the KV store of ${away.join(', ')}: to boot from this file, an MPC node needs the data of all other nodes`,
+          `the export has no data from the KV store of ${unreadNodes.join(', ')}: to boot from this file, an MPC node needs the data of all other nodes`,
         );
       }
     }
-    reportWalletStatus(context, known, gathered, shared);
-    return getExitStatusForKvStoreErrors([...gathered.faults.values()]);
+    reportWalletStatus(context, loadedWallet, collected, shared);
+    return getExitStatusForKvStoreErrors([...collected.faults.values()]);
   },
 });

@@ -14,35 +14,35 @@ import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-walle
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
 export async function verifyNodeShares(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   node: MpcNode,
   values: MpcNodeOptionValues,
 ): Promise<WalletFinding[]> {
   const { absent } = node.keys.signer;
   const findings: WalletFinding[] =
     absent === undefined ? [] : [{ verdict: 'wrong', text: `${absent.message}. ${absent.hint ?? ''}` }];
-  const attempt = async (
+  const runCheck = async (
     epoch: number | undefined,
     verdict: WalletFinding['verdict'],
     check: () => Promise<readonly WalletFinding[]>,
   ): Promise<void> => {
-    const found = await check().catch((error: unknown): WalletFinding[] => {
+    const checkFindings = await check().catch((error: unknown): WalletFinding[] => {
       rethrowUnexpected(error);
       if (error.code.startsWith('server-') || error.code === 'sealed') throw error;
       return [{ verdict, text: [error.message, error.hint].filter((part) => part !== undefined).join('. ') }];
     });
-    findings.push(...found.map((one) => (epoch === undefined ? one : { ...one, epoch })));
+    findings.push(...checkFindings.map((one) => (epoch === undefined ? one : { ...one, epoch })));
   };
-  await attempt(undefined, 'wrong', async () => {
-    const { current } = await readCommittedEpoch(known.wallet, node);
-    await attempt(current.epoch, 'wrong', () => checkShare(known.wallet, node, current));
+  await runCheck(undefined, 'wrong', async () => {
+    const { current } = await readCommittedEpoch(loadedWallet.wallet, node);
+    await runCheck(current.epoch, 'wrong', () => checkShare(loadedWallet.wallet, node, current));
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
-      await attempt(epoch, 'open', async () => {
-        await readVerifiedShareHeader(known.wallet, node, epoch);
+      await runCheck(epoch, 'open', async () => {
+        await readVerifiedShareHeader(loadedWallet.wallet, node, epoch);
         return [{ verdict: 'open', text: 'this old share is still stored, and was decrypted successfully' }];
       });
     }
-    await attempt(current.epoch, 'wrong', () => checkBackups(context, known, node, current, values));
+    await runCheck(current.epoch, 'wrong', () => checkBackups(context, loadedWallet, node, current, values));
     return [];
   });
   return findings.map((one) => ({ ...one, node: node.name }));
@@ -50,24 +50,24 @@ export async function verifyNodeShares(
 
 async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<WalletFinding[]> {
   const check = await verifyStoredShare(wallet, node, current);
-  const words = {
+  const descriptions = {
     commitment: 'matches its commitment',
     verifier: 'was accepted by the verifier program',
     none: 'could not be checked for correctness',
   };
-  return [{ verdict: 'good', text: `its share was decrypted, and ${words[check ?? 'none']}` }];
+  return [{ verdict: 'good', text: `its share was decrypted, and ${descriptions[check ?? 'none']}` }];
 }
 
 async function checkBackups(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   { name }: MpcNode,
   current: ShareEpochState,
   values: MpcNodeOptionValues,
 ): Promise<WalletFinding[]> {
-  const { wallet } = known;
+  const { wallet } = loadedWallet;
   if (wallet.backups?.has(name) !== true) return [];
-  const plan = known.config && (await loadBackupPlan(context, known, name, values));
+  const plan = loadedWallet.config && (await loadBackupPlan(context, loadedWallet, name, values));
   if (plan === undefined || plan.config.copies.length === 0) {
     const text =
       'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
@@ -76,19 +76,19 @@ async function checkBackups(
   const findings: WalletFinding[] = [];
   for (const { folder } of plan.config.copies) {
     const offDisk = await isOnSeparateFileSystem(folder, plan.home);
-    const found = await findBackups(wallet, name, current, plan.config, folder);
-    const good = found.find((one) => 'backup' in one);
+    const backups = await findBackups(wallet, name, current, plan.config, folder);
+    const validBackup = backups.find((one) => 'backup' in one);
     const problem =
-      found.find((one) => 'problem' in one)?.problem ??
+      backups.find((one) => 'problem' in one)?.problem ??
       `${folder} has no backup of the current key share for the custodians in quorate.yaml`;
-    const where = offDisk ? '' : ", but is on the same file system as the node's keys";
+    const diskNote = offDisk ? '' : ", but is on the same file system as the node's keys";
     findings.push(
-      good === undefined
+      validBackup === undefined
         ? {
             verdict: 'wrong',
             text: `${problem}. Run quorate shares backup to rewrite the backup while the share is still readable`,
           }
-        : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
+        : { verdict: offDisk ? 'good' : 'open', text: `${validBackup.folder} matches its signed manifest${diskNote}` },
     );
   }
   return findings;

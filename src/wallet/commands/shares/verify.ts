@@ -45,11 +45,15 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     if (values.node === undefined) {
       if (values.home !== undefined) throw new QuorateError('usage', '--home requires --node');
-      const known = await loadConfiguredWallet(context, name, values);
-      const { reached, shared } = await connectToNodeKvStores(context, known);
+      const loadedWallet = await loadConfiguredWallet(context, name, values);
+      const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
       const stores = await Promise.all(reached.map(readStoreContents));
-      const findings = await verifyWallet(known.wallet, stores, createCommitmentChecker(context, known.wallet));
-      const exit = report(context, known, findings, shared, stores);
+      const findings = await verifyWallet(
+        loadedWallet.wallet,
+        stores,
+        createCommitmentChecker(context, loadedWallet.wallet),
+      );
+      const exit = report(context, loadedWallet, findings, shared, stores);
       context.output.say(`No share was decrypted. On each MPC node, run: quorate shares verify ${name} --node NODE`);
       return exit;
     }
@@ -73,16 +77,16 @@ export const command = defineCommand({
 
 function report(
   context: CommandContext,
-  known: WalletWithConfig,
+  loadedWallet: WalletWithConfig,
   findings: readonly WalletFinding[],
-  shared: SameClusterNodeGroups,
+  sharedClusters: SameClusterNodeGroups,
   stores: readonly MpcNodeKvStoreContents[],
 ): ExitStatus {
-  context.output.result({ wallet: known.wallet.name, findings, sharedRoot: shared }, () => [
+  context.output.result({ wallet: loadedWallet.wallet.name, findings, sharedRoot: sharedClusters }, () => [
     ...findingLines(context, findings),
-    ...formatSharedClusterWarnings(shared),
+    ...formatSharedClusterWarnings(sharedClusters),
   ]);
-  warnIfNoRedundancy(context, known);
+  warnIfNoRedundancy(context, loadedWallet);
   if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
   return getExitStatusForKvStoreErrors(
     stores.flatMap(({ statements }) => (statements instanceof QuorateError ? [statements] : [])),
@@ -91,8 +95,10 @@ function report(
 
 async function readStoreContents({ node, store, fault }: MpcNodeKvStoreConnection): Promise<MpcNodeKvStoreContents> {
   if (store === undefined) {
-    const away = isQuorateError(fault) ? fault : new QuorateError('server-unreachable', 'the server is unreachable');
-    return { node, statements: away, envelopes: away };
+    const connectionError = isQuorateError(fault)
+      ? fault
+      : new QuorateError('server-unreachable', 'the server is unreachable');
+    return { node, statements: connectionError, envelopes: connectionError };
   }
   const [statements, envelopes] = await Promise.all([
     catchStoreError(store.statements()),
@@ -101,9 +107,9 @@ async function readStoreContents({ node, store, fault }: MpcNodeKvStoreConnectio
   return { node, statements, envelopes };
 }
 
-async function catchStoreError<T>(reading: Promise<T>): Promise<T | QuorateError> {
+async function catchStoreError<T>(request: Promise<T>): Promise<T | QuorateError> {
   try {
-    return await reading;
+    return await request;
   } catch (error) {
     if (isQuorateError(error) && error.code !== 'cancelled' && error.code !== 'bug') return error;
     throw error;
@@ -135,7 +141,7 @@ function createCommitmentChecker(
 }
 
 function findingLines({ output: { paint } }: CommandContext, findings: readonly WalletFinding[]): string[] {
-  const words = {
+  const verdictLabels = {
     good: paint.good('good '),
     open: paint.strong('open '),
     wrong: paint.bad('WRONG'),
@@ -145,7 +151,7 @@ function findingLines({ output: { paint } }: CommandContext, findings: readonly 
     [...(epoch === undefined ? [] : [`epoch ${epoch}`]), ...(node === undefined ? [] : [node])].join(', '),
   );
   const width = Math.max(0, ...subjects.map(({ length }) => length));
-  return findings.flatMap(({ verdict, text }, at) =>
-    wrapWithHangingIndent(`${words[verdict]}  ${(subjects[at] ?? '').padEnd(width)}  `, text),
+  return findings.flatMap(({ verdict, text }, index) =>
+    wrapWithHangingIndent(`${verdictLabels[verdict]}  ${(subjects[index] ?? '').padEnd(width)}  `, text),
   );
 }

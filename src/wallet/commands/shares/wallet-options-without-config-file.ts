@@ -52,23 +52,23 @@ function parseInlineWallet(
   values: InlineWalletValues,
 ): WalletWithConfig | undefined {
   const { env } = context;
-  const pinned = values['signing-key'] ?? splitWords(env['QUORATE_SIGNING_KEYS']);
-  if (pinned.length === 0) {
-    const alone = Object.keys(inlineWalletOptions).find(
+  const signingKeyEntries = values['signing-key'] ?? splitWords(env['QUORATE_SIGNING_KEYS']);
+  if (signingKeyEntries.length === 0) {
+    const unexpectedOption = Object.keys(inlineWalletOptions).find(
       (option) => values[option as keyof InlineWalletValues] !== undefined,
     );
-    if (alone === undefined) return undefined;
+    if (unexpectedOption === undefined) return undefined;
     throw new QuorateError(
       'usage',
-      `--${alone} requires --signing-key; without --signing-key, all wallet and connection settings come from quorate.yaml`,
+      `--${unexpectedOption} requires --signing-key; without --signing-key, all wallet and connection settings come from quorate.yaml`,
     );
   }
   if (!isWalletName(name))
     throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');
   const nodes = new Map<string, string>();
-  for (const one of pinned) {
-    const cut = one.indexOf('=');
-    const [node, key] = [one.slice(0, Math.max(cut, 0)), one.slice(cut + 1)];
+  for (const entry of signingKeyEntries) {
+    const separatorIndex = entry.indexOf('=');
+    const [node, key] = [entry.slice(0, Math.max(separatorIndex, 0)), entry.slice(separatorIndex + 1)];
     if (!isWalletName(node) || !isValidSigningKey(key) || nodes.has(node)) {
       throw new QuorateError(
         'usage',
@@ -95,7 +95,7 @@ function parseInlineWallet(
     address,
     ...omitUndefined({ ca, pin, login }),
   };
-  const place = {
+  const location = {
     choice,
     mount,
     ...omitUndefined({ namespace, clusterId }),
@@ -104,14 +104,14 @@ function parseInlineWallet(
   if (!nodes.has(node))
     throw new QuorateError('usage', "this node's own signing key is missing: add --signing-key NODE=KEY");
   const tlsRoots = new Map(
-    splitWords(env['QUORATE_TLS_ROOTS']).map((one): [string, string] => {
-      const cut = one.indexOf('=');
-      return [one.slice(0, Math.max(cut, 0)), one.slice(cut + 1)];
+    splitWords(env['QUORATE_TLS_ROOTS']).map((entry): [string, string] => {
+      const separatorIndex = entry.indexOf('=');
+      return [entry.slice(0, Math.max(separatorIndex, 0)), entry.slice(separatorIndex + 1)];
     }),
   );
   return {
     wallet: { name, threshold, nodes, ...readSafeguardsFromEnv(env) },
-    places: new Map([[node, place]]),
+    places: new Map([[node, location]]),
     tlsRoots,
     sharedBy: () => [],
   };

@@ -21,31 +21,32 @@ const ANSWERS = ['yes', 'no', 'script'];
  * @throws QuorateError `cancelled`.
  */
 export async function showAndConfirmCeremonyOverview(
-  setting: CeremonyJoinContext,
+  joinContext: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
 ): Promise<void> {
-  const { context, participant, loaded } = setting;
+  const { context, participant, loaded } = joinContext;
   const { output, prompts } = context;
   const folder = resolveCustodianReceiptFolder(participant, invitation);
   const file = join(folder, 'confirmed');
   const digest = `${computeSessionDigest(invitation)}\n`;
-  const reviewed = await findReviewedScript(context, invitation.script);
+  const reviewedFile = await findReviewedScript(context, invitation.script);
   const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
   // A plan is shown in full: a summary could omit the line that matters.
-  if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showCeremonyScript(output, invitation.script);
-  showOverview(setting, invitation, ownRoster, reviewed);
+  if (!isConfirmed && reviewedFile === undefined && 'plan' in loaded.script)
+    showCeremonyScript(output, invitation.script);
+  showOverview(joinContext, invitation, ownRoster, reviewedFile);
   if (isConfirmed) {
     output.say('You have already compared these verification words with the administrator.');
     return;
   }
   for (;;) {
-    const typed = await prompts.text('Does the administrator read the same words to you? (y/N, s: show the script)', {
+    const answer = await prompts.text('Does the administrator read the same words to you? (y/N, s: show the script)', {
       expects: { answers: ANSWERS },
       check: (text) => ANSWERS.some((one) => one.startsWith(text.trim().toLowerCase())) || 'Answer yes, no or script.',
     });
-    if (/^y/i.test(typed)) break;
-    if (!/^s/i.test(typed)) {
+    if (/^y/i.test(answer)) break;
+    if (!/^s/i.test(answer)) {
       throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
     }
     showCeremonyScript(output, invitation.script);
@@ -59,7 +60,7 @@ function showOverview(
   { context, participant, loaded, cluster }: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
-  reviewed: string | undefined,
+  reviewedFile: string | undefined,
 ): void {
   const { output, cwd } = context;
   const { paint } = output;
@@ -87,8 +88,8 @@ function showOverview(
     if (changes.length > 0) row('changes', changes.join('; '), warn);
     else if (ownRoster !== undefined) row('changes', 'none: the custodians, keys and threshold match your roster');
   }
-  if (reviewed === undefined) row('script', 'matches no script file beside your quorate.yaml', warn);
-  else row('script', `the same as your ${formatRelativePath(cwd, reviewed)}`);
+  if (reviewedFile === undefined) row('script', 'matches no script file beside your quorate.yaml', warn);
+  else row('script', `the same as your ${formatRelativePath(cwd, reviewedFile)}`);
   showWords(output, invitation);
 }
 
@@ -134,11 +135,11 @@ export function describeRosterChanges(script: object, roster: Roster | undefined
 
 /** Finds the script among the reviewed files: beside the custodian's quorate.yaml, or in `ceremonies/` there. */
 async function findReviewedScript(context: CommandContext, script: string): Promise<string | undefined> {
-  const home = (await context.config())?.folder;
-  if (home === undefined) return undefined;
+  const configFolder = (await context.config())?.folder;
+  if (configFolder === undefined) return undefined;
   // Git on Windows changes line endings.
   const normalise = (text: string): string => text.replaceAll('\r\n', '\n');
-  for (const folder of [home, join(home, 'ceremonies')]) {
+  for (const folder of [configFolder, join(configFolder, 'ceremonies')]) {
     for (const file of await listExchangeFolderFiles(folder, '.yaml', '.yml')) {
       if (normalise((await readExchangeFolderFile(file)) ?? '') === normalise(script)) return file;
     }

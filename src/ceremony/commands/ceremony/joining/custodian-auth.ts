@@ -11,7 +11,7 @@ import {
   parseUnwrappedCustodianToken,
 } from '../../../remote/joining/unwrap-custodian-token.ts';
 import { getRequestedKeyOperationKind } from '../../../remote/custodian-task.ts';
-import type { CustodianJoiningCeremony } from './identify-custodian.ts';
+import type { JoiningCustodian } from './identify-custodian.ts';
 
 /** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */
 const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing']);
@@ -22,22 +22,17 @@ const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing
  */
 export class CustodianAuthenticator {
   readonly #context: CommandContext;
-  readonly #participant: CustodianJoiningCeremony;
+  readonly #participant: JoiningCustodian;
   readonly #ticketFile: string | undefined;
-  readonly #own: CeremonyAdminSession;
+  readonly #configuredLogin: CeremonyAdminSession;
   /** Tokens, keyed by ticket file or ciphertext. */
   readonly #tokens = new Map<string, Promise<Secret>>();
 
-  constructor(
-    context: CommandContext,
-    cluster: ConnectedCluster,
-    participant: CustodianJoiningCeremony,
-    ticketFile?: string,
-  ) {
+  constructor(context: CommandContext, cluster: ConnectedCluster, participant: JoiningCustodian, ticketFile?: string) {
     this.#context = context;
     this.#participant = participant;
     this.#ticketFile = ticketFile;
-    this.#own = context.heldLogin(cluster);
+    this.#configuredLogin = context.heldLogin(cluster);
   }
 
   async login(peer: Peer, invitation: CeremonyInvitation): Promise<LoginResult> {
@@ -52,8 +47,8 @@ export class CustodianAuthenticator {
       return withToken();
     const file = this.#ticketFile;
     if (file !== undefined) {
-      const whose = { ceremony: invitation.ceremony, custodian: this.#participant.name };
-      return withToken(await this.#openOnce(file, () => unwrapCustodianTokenFile(peer, file, whose)));
+      const owner = { ceremony: invitation.ceremony, custodian: this.#participant.name };
+      return withToken(await this.#openOnce(file, () => unwrapCustodianTokenFile(peer, file, owner)));
     }
     let ticketError: QuorateError | undefined;
     try {
@@ -64,7 +59,7 @@ export class CustodianAuthenticator {
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
       ticketError = error;
     }
-    return this.#ownLogin(peer, ticketError);
+    return this.#logInWithConfiguredAuth(peer, ticketError);
   }
 
   hasEnclosedTicket(invitation: CeremonyInvitation): boolean {
@@ -86,10 +81,10 @@ export class CustodianAuthenticator {
    * @returns the accessors of tokens that may still be valid.
    */
   async end(): Promise<readonly string[]> {
-    for (const opened of await Promise.allSettled(this.#tokens.values())) {
-      if (opened.status === 'fulfilled') opened.value.wipe();
+    for (const result of await Promise.allSettled(this.#tokens.values())) {
+      if (result.status === 'fulfilled') result.value.wipe();
     }
-    return this.#own.end();
+    return this.#configuredLogin.end();
   }
 
   #findCiphertext({ tickets }: CeremonyInvitation): string | undefined {
@@ -97,16 +92,16 @@ export class CustodianAuthenticator {
   }
 
   #openOnce(id: string, open: () => Promise<Secret>): Promise<Secret> {
-    const opening = this.#tokens.get(id) ?? open();
-    this.#tokens.set(id, opening);
+    const tokenPromise = this.#tokens.get(id) ?? open();
+    this.#tokens.set(id, tokenPromise);
     // Do not cache a failure, such as an unreachable server.
-    opening.catch(() => this.#tokens.delete(id));
-    return opening;
+    tokenPromise.catch(() => this.#tokens.delete(id));
+    return tokenPromise;
   }
 
-  async #ownLogin(peer: Peer, ticketError: QuorateError | undefined): Promise<LoginResult> {
+  async #logInWithConfiguredAuth(peer: Peer, ticketError: QuorateError | undefined): Promise<LoginResult> {
     try {
-      return await this.#own.login(peer);
+      return await this.#configuredLogin.login(peer);
     } catch (error) {
       rethrowUnexpected(error);
       if (!MISSING_CREDENTIAL_CODES.has(error.code)) throw error;

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { printIndented } from '../../../../cli/terminal/print-indented.ts';
-import { resolveUserEnteredPath } from '../../../../cli/terminal/shell-path.ts';
+import { resolveUserEnteredPath } from '../../../../cli/terminal/expand-path.ts';
 import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import { readTextFile, replaceFile } from '../../../../core/files/files.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
@@ -69,28 +69,28 @@ interface SessionOptions {
 
 /** Responds to the invitations of one confirmed session, in order, until the ceremony ends. */
 export class CeremonyJoinSession {
-  readonly #setting: CeremonyJoinContext;
+  readonly #joinContext: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
-  readonly #first: SignedCeremonyInvitation;
+  readonly #firstInvitation: SignedCeremonyInvitation;
   readonly #consent: ShareConsentPrompt;
   readonly #shares: CustodianShareReader;
   readonly #delivery: CustodianReceiptDelivery;
   #current: InvitationResponse | undefined;
   /** The invitation whose ticket authenticates to the mailbox. */
-  #ticketOf: SignedCeremonyInvitation | undefined;
+  #ticketInvitation: SignedCeremonyInvitation | undefined;
   #failingSince: number | undefined;
 
   constructor(
-    setting: CeremonyJoinContext,
-    first: SignedCeremonyInvitation,
+    joinContext: CeremonyJoinContext,
+    firstInvitation: SignedCeremonyInvitation,
     { channels, ownRoster, source }: SessionOptions,
   ) {
-    this.#setting = setting;
+    this.#joinContext = joinContext;
     this.#channels = channels;
-    this.#first = first;
-    this.#consent = new ShareConsentPrompt(setting, channels, ownRoster);
-    this.#shares = new CustodianShareReader(setting.context, setting.participant, source);
-    this.#delivery = new CustodianReceiptDelivery(setting, channels);
+    this.#firstInvitation = firstInvitation;
+    this.#consent = new ShareConsentPrompt(joinContext, channels, ownRoster);
+    this.#shares = new CustodianShareReader(joinContext.context, joinContext.participant, source);
+    this.#delivery = new CustodianReceiptDelivery(joinContext, channels);
   }
 
   /**
@@ -101,14 +101,14 @@ export class CeremonyJoinSession {
     const { inbox } = this.#channels;
     try {
       for (;;) {
-        this.#setting.context.prompts.quiet(true);
+        this.#joinContext.context.prompts.quiet(true);
         await this.#channels.poll();
         await this.#delivery.advance();
-        const next = inbox.successor(this.#first);
+        const next = inbox.successor(this.#firstInvitation);
         if (next !== undefined) return { kind: 'resumed', next };
-        const status = inbox.status(this.#first);
+        const status = inbox.status(this.#firstInvitation);
         if (status !== undefined && isCeremonyEndMessage(status)) return await this.#finish(status);
-        const invitation = inbox.latest(this.#first);
+        const invitation = inbox.latest(this.#firstInvitation);
         if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
         this.#reportMailboxFailure();
@@ -120,7 +120,7 @@ export class CeremonyJoinSession {
   }
 
   async #advance(invitation: SignedCeremonyInvitation): Promise<void> {
-    const { context } = this.#setting;
+    const { context } = this.#joinContext;
     if (this.#current?.invitation !== invitation) {
       this.#current = { invitation, state: 'new' };
       const { number, title } = invitation.step;
@@ -128,13 +128,14 @@ export class CeremonyJoinSession {
       for (const line of wrapWithHangingIndent(`Step ${number}: `, title))
         context.output.say(context.output.paint.strong(line));
     }
-    const answer = this.#current;
-    if (answer.state === 'new') answer.state = await this.#seekConsent(invitation);
-    if (answer.state === 'agreed' && Date.now() >= (answer.retryAt ?? 0)) answer.state = await this.#respond(answer);
+    const response = this.#current;
+    if (response.state === 'new') response.state = await this.#askConsent(invitation);
+    if (response.state === 'agreed' && Date.now() >= (response.retryAt ?? 0))
+      response.state = await this.#respond(response);
   }
 
-  async #seekConsent(invitation: SignedCeremonyInvitation): Promise<InvitationResponseState> {
-    const { context, participant } = this.#setting;
+  async #askConsent(invitation: SignedCeremonyInvitation): Promise<InvitationResponseState> {
+    const { context, participant } = this.#joinContext;
     const { inbox } = this.#channels;
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
     if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
@@ -154,12 +155,12 @@ export class CeremonyJoinSession {
     );
   }
 
-  async #respond(answer: InvitationResponse): Promise<InvitationResponseState> {
-    const { context, participant } = this.#setting;
-    const { invitation } = answer;
+  async #respond(response: InvitationResponse): Promise<InvitationResponseState> {
+    const { context, participant } = this.#joinContext;
+    const { invitation } = response;
     const journal = await openShareSubmissionJournal(context, participant, invitation, 'home');
     try {
-      const receipt = await answerCeremonyInvitation(this.#setting, invitation, {
+      const receipt = await answerCeremonyInvitation(this.#joinContext, invitation, {
         journal,
         readShare: (request) => this.#shares.read(request),
         waitForTurn: () => this.#delivery.waitForTurn(invitation),
@@ -173,9 +174,9 @@ export class CeremonyJoinSession {
       rethrowUnexpected(error);
       if (error instanceof StaleInvitationError) return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
       if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
-      answer.retryAt = Date.now() + RETRY_DELAY_MS;
-      if (answer.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
-      answer.lastError = error.code;
+      response.retryAt = Date.now() + RETRY_DELAY_MS;
+      if (response.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+      response.lastError = error.code;
       return 'agreed';
     }
   }
@@ -190,10 +191,10 @@ export class CeremonyJoinSession {
    * folder this is deferred until a share is submitted anyway.
    */
   async #openMailbox(invitation: SignedCeremonyInvitation, when: 'now' | 'if needed'): Promise<void> {
-    const { login, cluster, participant } = this.#setting;
-    if (this.#ticketOf === invitation || !login.hasEnclosedTicket(invitation)) return;
-    if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
-    this.#ticketOf = invitation;
+    const { login, cluster, participant } = this.#joinContext;
+    if (this.#ticketInvitation === invitation || !login.hasEnclosedTicket(invitation)) return;
+    if (when === 'if needed' && this.#ticketInvitation === undefined && this.#channels.sharesFolder(invitation)) return;
+    this.#ticketInvitation = invitation;
     if (when === 'if needed' && participant.keys.needsPassphrase()) {
       this.#say(
         'Your passphrase decrypts your ticket (Vault token), which is used to fetch later invitations from the cluster. No share is sent.',
@@ -215,7 +216,7 @@ export class CeremonyJoinSession {
 
   /** Reports a mailbox that keeps failing. Without a shared folder, the custodian would otherwise wait forever. */
   #reportMailboxFailure(): void {
-    const failure = this.#channels.sharesFolder(this.#first) ? undefined : this.#channels.mailbox?.failure;
+    const failure = this.#channels.sharesFolder(this.#firstInvitation) ? undefined : this.#channels.mailbox?.failure;
     if (failure === undefined) this.#failingSince = undefined;
     else this.#failingSince ??= Date.now();
     if (Date.now() - (this.#failingSince ?? Infinity) < FAILURE_NOTICE_AFTER_MS) return;
@@ -231,13 +232,13 @@ export class CeremonyJoinSession {
   }
 
   async #readInput(): Promise<'stop' | undefined> {
-    const line = await this.#setting.context.prompts.pasted(POLL_INTERVAL_MS);
+    const line = await this.#joinContext.context.prompts.pasted(POLL_INTERVAL_MS);
     if (line === undefined) return undefined;
     const word = line?.replaceAll('"', '').toLowerCase() ?? 'stop';
     if (word === 'stop') return 'stop';
     if (word === 'receipt') this.#delivery.print();
     else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
-    else if (!(await this.#addTyped(line ?? ''))) {
+    else if (!(await this.#addPastedInvitation(line ?? ''))) {
       this.#say(
         'That is not an invitation or an invitation file. You can also type "receipt" to print your signed receipt, "again" to reconsider sending your share, or "stop" to leave.',
       );
@@ -246,16 +247,16 @@ export class CeremonyJoinSession {
   }
 
   /** Adds a pasted invitation, or the one in the named file, to the inbox. */
-  async #addTyped(line: string): Promise<boolean> {
-    const { cwd, env } = this.#setting.context;
+  async #addPastedInvitation(line: string): Promise<boolean> {
+    const { cwd, env } = this.#joinContext.context;
     const file = resolveUserEnteredPath(line, cwd, env);
     const text = file === undefined ? line : await readTextFile(resolve(cwd, file)).catch(() => '');
     return this.#channels.inbox.add(text);
   }
 
   #leave(): CeremonyJoinSessionResult {
-    const { ceremony } = this.#first;
-    this.#setting.context.output.result({ ceremony, state: 'left' }, () => [
+    const { ceremony } = this.#firstInvitation;
+    this.#joinContext.context.output.result({ ceremony, state: 'left' }, () => [
       '',
       'You have left the ceremony. Run the same command to rejoin it.',
     ]);
@@ -263,7 +264,7 @@ export class CeremonyJoinSession {
   }
 
   async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<CeremonyJoinSessionResult> {
-    const { context, participant } = this.#setting;
+    const { context, participant } = this.#joinContext;
     const { home, name } = participant;
     if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
     await this.#channels.mailbox?.submit(buildCeremonyEndAcknowledgement(session.key, name));
@@ -273,10 +274,10 @@ export class CeremonyJoinSession {
       });
     }
     await this.#channels.removeUnreadFiles();
-    const live = roster === undefined ? undefined : await findCustodianShare(home, roster, name);
+    const liveShare = roster === undefined ? undefined : await findCustodianShare(home, roster, name);
     const advice =
-      roster !== undefined && live?.ceremony === ceremony
-        ? await this.#describeNewShare(live, roster)
+      roster !== undefined && liveShare?.ceremony === ceremony
+        ? await this.#describeNewShare(liveShare, roster)
         : ['Nothing more is needed from you.'];
     context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...advice]);
     return { kind: 'ended' };
@@ -287,20 +288,20 @@ export class CeremonyJoinSession {
    * reviewed roster arrives, because the old roster rejects the new share.
    */
   async #describeNewShare({ generation, cluster }: StoredCustodianShare, roster: Roster): Promise<readonly string[]> {
-    const { context, participant } = this.#setting;
-    const copy = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
-    await replaceFile(copy, renderRoster(roster));
+    const { context, participant } = this.#joinContext;
+    const rosterCopyPath = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
+    await replaceFile(rosterCopyPath, renderRoster(roster));
     return [
       ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
       `  ${formatRelativePath(context.cwd, participant.home)}`,
       ...wrapLines(
         'Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of the new roster:',
       ),
-      `  ${formatRelativePath(context.cwd, copy)}`,
+      `  ${formatRelativePath(context.cwd, rosterCopyPath)}`,
     ];
   }
 
   #say(text: string): void {
-    printIndented(this.#setting.context.output, text);
+    printIndented(this.#joinContext.context.output, text);
   }
 }

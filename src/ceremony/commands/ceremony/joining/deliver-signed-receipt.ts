@@ -8,7 +8,7 @@ import { hashEncodedCustodianReceipt } from '../../../remote/custodian-receipt.t
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
 import {
   MAX_SHARE_QUEUE_WAIT_MS,
-  TURN_REQUEST_SUFFIX,
+  QUEUE_REQUEST_SUFFIX,
   buildRequestToJoinShareQueue,
 } from '../../../remote/share-submission-queue.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
@@ -29,12 +29,12 @@ interface OutgoingReceipt {
 
 /** Sends the custodian's messages, and reports whether the administrator has confirmed the receipt. */
 export class CustodianReceiptDelivery {
-  readonly #setting: CeremonyJoinContext;
+  readonly #joinContext: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
   #outgoing: OutgoingReceipt | undefined;
 
-  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels) {
-    this.#setting = setting;
+  constructor(joinContext: CeremonyJoinContext, channels: CustodianMessageChannels) {
+    this.#joinContext = joinContext;
     this.#channels = channels;
   }
 
@@ -43,10 +43,10 @@ export class CustodianReceiptDelivery {
    * @throws StaleInvitationError if other custodians have submitted enough shares.
    */
   async waitForTurn(invitation: SignedCeremonyInvitation): Promise<void> {
-    const { context, participant } = this.#setting;
+    const { context, participant } = this.#joinContext;
     const { inbox } = this.#channels;
     const line = buildRequestToJoinShareQueue(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_SUFFIX}`, line))) return;
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${QUEUE_REQUEST_SUFFIX}`, line))) return;
     const deadline = Date.now() + MAX_SHARE_QUEUE_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
@@ -82,7 +82,7 @@ export class CustodianReceiptDelivery {
       .status(invitation)
       ?.refused.find(({ digest }) => digest === hashEncodedCustodianReceipt(line));
     outgoing.isSettled = true;
-    if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
+    if (inbox.hasReceived(invitation, this.#joinContext.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');
     } else if (refusal !== undefined) {
       this.#say(`The administrator's machine rejected your signed receipt (${refusal.code}). Call the administrator.`);
@@ -90,18 +90,18 @@ export class CustodianReceiptDelivery {
       outgoing.isSettled = false;
       outgoing.isSent ||= await this.#channels.send(invitation, file, line);
       const isOverdue = !outgoing.isSent || Date.now() - outgoing.since > CONFIRMATION_TIMEOUT_MS;
-      if (isOverdue && !outgoing.isHandedOver) this.#askToHandOver(outgoing);
+      if (isOverdue && !outgoing.isHandedOver) this.#askForManualDelivery(outgoing);
     }
   }
 
   print(): void {
     if (this.#outgoing === undefined)
       this.#say('You have not signed a receipt (your response to the invitation) for this ceremony step yet.');
-    else this.#setting.context.output.say(`\n${this.#outgoing.line}\n`);
+    else this.#joinContext.context.output.say(`\n${this.#outgoing.line}\n`);
   }
 
-  #askToHandOver(outgoing: OutgoingReceipt): void {
-    const { output, cwd } = this.#setting.context;
+  #askForManualDelivery(outgoing: OutgoingReceipt): void {
+    const { output, cwd } = this.#joinContext.context;
     outgoing.isHandedOver = true;
     const problem = outgoing.isSent
       ? 'The administrator has not confirmed your signed receipt.'
@@ -114,6 +114,6 @@ export class CustodianReceiptDelivery {
   }
 
   #say(text: string): void {
-    printIndented(this.#setting.context.output, text);
+    printIndented(this.#joinContext.context.output, text);
   }
 }

@@ -25,7 +25,7 @@ export interface CustodianReceiptSigningKey {
 }
 
 /** The custodian who runs `ceremony join`. */
-export interface CustodianJoiningCeremony {
+export interface JoiningCustodian {
   readonly name: string;
   /** The folder with the custodian's keys and shares. */
   readonly home: string;
@@ -51,7 +51,7 @@ export async function identifyCustodian(
   keys: CustodianKeys,
   { as, key }: Identification,
   { invitation, loaded }: { readonly invitation: CeremonyInvitation; readonly loaded: LoadedCeremonyScript },
-): Promise<CustodianJoiningCeremony> {
+): Promise<JoiningCustodian> {
   const { gpg } = await context.programs();
   const { identity } = keys;
   const signingKeys: CustodianReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
@@ -60,10 +60,10 @@ export async function identifyCustodian(
       keys.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes);
     signingKeys.push({ label: 'your custodian key', fingerprint: identity.ssh, sign });
   }
-  const listed = listInvitedCustodians(invitation, loaded).find(({ ssh }) =>
+  const listedCustodian = listInvitedCustodians(invitation, loaded).find(({ ssh }) =>
     signingKeys.some((one) => one.fingerprint === ssh),
   );
-  const name = as ?? listed?.name ?? identity?.name;
+  const name = as ?? listedCustodian?.name ?? identity?.name;
   if (name === undefined) {
     throw new QuorateError('usage', 'no custodian of this ceremony has this SSH key', {
       hint: 'Give your name with --as, as it appears in the custodian roster.',
@@ -104,25 +104,23 @@ export function listInvitedCustodians(
  * @throws QuorateError `key-unusable`.
  */
 export function chooseReceiptSigningKey(
-  { name, signingKeys }: CustodianJoiningCeremony,
+  { name, signingKeys }: JoiningCustodian,
   listed: string | undefined,
 ): CustodianReceiptSigningKey {
   const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
   if (match !== undefined) return match;
-  const [own] = signingKeys;
-  throw new QuorateError('key-unusable', `${own?.label ?? 'this'} is not the SSH key registered for ${name}`, {
+  const [firstKey] = signingKeys;
+  throw new QuorateError('key-unusable', `${firstKey?.label ?? 'this'} is not the SSH key registered for ${name}`, {
     hint:
       listed === undefined
         ? 'No SSH key is registered. Add yours to the custodian roster with custodian enroll --ssh-key.'
-        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${own?.fingerprint ?? 'different'}.`,
+        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${firstKey?.fingerprint ?? 'different'}.`,
   });
 }
 
 /** Returns the folder in which an interactive `join` keeps the receipts of one ceremony. */
-export const resolveCustodianReceiptFolder = (
-  { home }: CustodianJoiningCeremony,
-  { ceremony }: CeremonyInvitation,
-): string => join(home, 'ceremonies', ceremony);
+export const resolveCustodianReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: CeremonyInvitation): string =>
+  join(home, 'ceremonies', ceremony);
 
 /**
  * Opens the journal of one invitation. A journal started by either form of `join` is continued by the other, because a
@@ -130,14 +128,14 @@ export const resolveCustodianReceiptFolder = (
  */
 export async function openShareSubmissionJournal(
   { cwd }: Pick<CommandContext, 'cwd'>,
-  participant: CustodianJoiningCeremony,
+  participant: JoiningCustodian,
   invitation: CeremonyInvitation,
   preferred: 'here' | 'home',
 ): Promise<ShareSubmissionJournal> {
   const name = buildCustodianReceiptFileName(invitation, participant.name);
   const files = { here: join(cwd, name), home: join(resolveCustodianReceiptFolder(participant, invitation), name) };
-  const begun = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
-  if (begun === undefined && preferred === 'home')
+  const existingFile = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
+  if (existingFile === undefined && preferred === 'home')
     await ensurePrivateFolder(resolveCustodianReceiptFolder(participant, invitation));
-  return createShareSubmissionJournal(begun ?? files[preferred], invitation);
+  return createShareSubmissionJournal(existingFile ?? files[preferred], invitation);
 }

@@ -12,7 +12,7 @@ import { type CustodianKeys, openCustodianKeys } from '../../../cli/custodian-ke
 import { revokeCeremonyToken } from '../runner.ts';
 import { loadRosters, formatClusterOrNamespaceName } from '../resolve-cluster-or-namespace.ts';
 import { CustodianAuthenticator } from './custodian-auth.ts';
-import { joinSingleCeremonyStep, type SingleCeremonyStepOptions } from './join-single-step.ts';
+import { joinSingleCeremonyStep, type JoinOnceOptions } from './join-once.ts';
 import { showAndConfirmCeremonyOverview } from './confirm-ceremony-overview.ts';
 import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
 import { CeremonyJoinSession } from './custodian-session.ts';
@@ -20,7 +20,7 @@ import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
-export interface CeremonyJoinOptions extends SingleCeremonyStepOptions {
+export interface CeremonyJoinOptions extends JoinOnceOptions {
   /** The invitation's file, or the shared folder. */
   readonly path: string | undefined;
   /** Whether to answer one invitation and exit. */
@@ -64,8 +64,8 @@ async function joinOneStep(
 ): Promise<void> {
   const { task } = invitation;
   if (task.give !== 'backup-piece') {
-    return withJoinContext(context, keys, invitation, options, (setting) =>
-      joinSingleCeremonyStep(setting, invitation, options),
+    return withJoinContext(context, keys, invitation, options, (joinContext) =>
+      joinSingleCeremonyStep(joinContext, invitation, options),
     );
   }
   const loaded = await loadCeremonyScript(invitation.script, 'the ceremony script in the invitation');
@@ -89,22 +89,22 @@ async function joinSession(
   channels: CustodianMessageChannels,
   options: CeremonyJoinOptions,
 ): Promise<SignedCeremonyInvitation | undefined> {
-  return withJoinContext(context, keys, invitation, options, async (setting) => {
-    const { cluster, namespace } = setting.loaded.script;
+  return withJoinContext(context, keys, invitation, options, async (joinContext) => {
+    const { cluster, namespace } = joinContext.loaded.script;
     const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
-    assertIsCustodian(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
+    assertIsCustodian(joinContext, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
     context.prompts.quiet(true);
-    await showAndConfirmCeremonyOverview(setting, invitation, ownRoster);
+    await showAndConfirmCeremonyOverview(joinContext, invitation, ownRoster);
     channels.mailbox = undefined;
-    const end = await new CeremonyJoinSession(setting, invitation, {
+    const result = await new CeremonyJoinSession(joinContext, invitation, {
       channels,
       ownRoster,
       source: options.source,
     }).run();
-    if (end.kind === 'ended') return undefined;
+    if (result.kind === 'ended') return undefined;
     context.output.say();
     context.output.say('The ceremony was resumed. Compare its new verification words with the administrator.');
-    return end.next;
+    return result.next;
   });
 }
 
@@ -113,7 +113,7 @@ async function withJoinContext<T>(
   keys: CustodianKeys,
   invitation: CeremonyInvitation,
   options: CeremonyJoinOptions,
-  work: (setting: CeremonyJoinContext) => Promise<T>,
+  work: (joinContext: CeremonyJoinContext) => Promise<T>,
 ): Promise<T> {
   const loaded = await loadCeremonyScript(invitation.script, 'the ceremony script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });

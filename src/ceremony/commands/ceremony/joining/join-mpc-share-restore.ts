@@ -26,16 +26,16 @@ import {
 import { serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 import type { CustodianTask } from '../../../remote/custodian-task.ts';
 import { readShareSource } from '../../../cli/share-sources.ts';
-import type { SingleCeremonyStepOptions } from './join-single-step.ts';
-import type { CustodianJoiningCeremony } from './identify-custodian.ts';
+import type { JoinOnceOptions } from './join-once.ts';
+import type { JoiningCustodian } from './identify-custodian.ts';
 import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords } from './show-invitation.ts';
 
 type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
-interface RestoreJoinOptions extends SingleCeremonyStepOptions {
+interface RestoreJoinOptions extends JoinOnceOptions {
   readonly invitation: CeremonyInvitation;
-  readonly participant: CustodianJoiningCeremony;
+  readonly participant: JoiningCustodian;
 }
 
 /**
@@ -49,8 +49,8 @@ export async function joinShareRestoreCeremony(
   task: PieceTask,
 ): Promise<void> {
   const { invitation, participant } = options;
-  const signed = parseBackupManifest(task.manifest.text, task.manifest.signature);
-  const { header } = signed.manifest;
+  const signedManifest = parseBackupManifest(task.manifest.text, task.manifest.signature);
+  const { header } = signedManifest.manifest;
   const script = loaded.script as Partial<RestoreMpcShareScript>;
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
     throw new QuorateError(
@@ -62,9 +62,9 @@ export async function joinShareRestoreCeremony(
     );
   }
   const { wallet } = await loadConfiguredWallet(context, header.wallet, { 'accept-shared-root': true });
-  verifyBackupManifest(wallet, signed);
-  verifyPassphrasePieceRequest(wallet, signed, task);
-  const custodian = findBackupCustodian(signed.manifest, participant.name);
+  verifyBackupManifest(wallet, signedManifest);
+  verifyPassphrasePieceRequest(wallet, signedManifest, task);
+  const custodian = findBackupCustodian(signedManifest.manifest, participant.name);
   const key = participant.signingKeys.find(({ fingerprint }) => fingerprint === custodian.ssh);
   if (key === undefined) {
     const label = participant.signingKeys[0]?.label ?? 'this';
@@ -79,24 +79,24 @@ export async function joinShareRestoreCeremony(
     options.receipt ?? join(context.cwd, buildCustodianReceiptFileName(invitation, custodian.name)),
     invitation,
   );
-  const before = await journal.read();
-  if (before.kind === 'done') {
-    showCustodianReceipt(context, journal, before.body, before.line);
+  const savedState = await journal.read();
+  if (savedState.kind === 'done') {
+    showCustodianReceipt(context, journal, savedState.body, savedState.line);
     return;
   }
-  showRequest(context, invitation, script, signed);
+  showRequest(context, invitation, script, signedManifest);
   await confirmVerificationWords(context, invitation, options.words);
   const piece = await readPiece(context, options, task, custodian);
   try {
-    const { x } = identifyPassphrasePieceOwner(signed.manifest, piece, custodian.name);
+    const { x } = identifyPassphrasePieceOwner(signedManifest.manifest, piece, custodian.name);
     const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
     const body = buildShareSubmissionReceipt({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
-    const whole = { ...body, piece: await encryptPassphrasePiece(task, piece) };
+    const bodyWithPiece = { ...body, piece: await encryptPassphrasePiece(task, piece) };
     showCustodianReceipt(
       context,
       journal,
-      whole,
-      await journal.done(whole, await key.sign(serialiseCustodianReceiptBody(whole))),
+      bodyWithPiece,
+      await journal.done(bodyWithPiece, await key.sign(serialiseCustodianReceiptBody(bodyWithPiece))),
     );
   } finally {
     piece.wipe();

@@ -9,7 +9,7 @@ import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
 import { type Roster, countShares } from '../../../roster/schema.ts';
 import { parseShare, type Share } from '../../../shares/share.ts';
 import { readShareFromPromptedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
-import type { CustodianJoiningCeremony } from './identify-custodian.ts';
+import type { JoiningCustodian } from './identify-custodian.ts';
 
 /** Error codes for which prompting again does not help. */
 const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
@@ -26,12 +26,12 @@ export interface RequestedShare {
 /** Reads the custodian's share from the share store, the named file or a prompt. */
 export class CustodianShareReader {
   readonly #context: CommandContext;
-  readonly #participant: CustodianJoiningCeremony;
+  readonly #participant: JoiningCustodian;
   readonly #source: ShareSource | undefined;
   /** Shares entered at a prompt, by fingerprint. A rotation requests the old share twice. */
-  readonly #entered = new Map<string, Secret>();
+  readonly #enteredShares = new Map<string, Secret>();
 
-  constructor(context: CommandContext, participant: CustodianJoiningCeremony, source?: ShareSource) {
+  constructor(context: CommandContext, participant: JoiningCustodian, source?: ShareSource) {
     this.#context = context;
     this.#participant = participant;
     this.#source = source;
@@ -43,21 +43,24 @@ export class CustodianShareReader {
    */
   async readNamed(source: ShareSource, request: RequestedShare): Promise<Share> {
     const { signal } = this.#context;
-    return this.#admit(await readShareSource(this.#context, this.#participant.gpg, source, { signal }), request);
+    return this.#parseAndValidate(
+      await readShareSource(this.#context, this.#participant.gpg, source, { signal }),
+      request,
+    );
   }
 
   /** Returns the share that the roster lists for the custodian. The caller wipes it. */
   async read(request: RequestedShare): Promise<Share> {
     const { home, name, keys } = this.#participant;
-    const entered = this.#entered.get(this.#fingerprint(request));
-    if (entered !== undefined) return this.#admit(entered.clone(), request);
+    const entered = this.#enteredShares.get(this.#fingerprint(request));
+    if (entered !== undefined) return this.#parseAndValidate(entered.clone(), request);
     const found = await findCustodianShare(home, request.roster, name);
     // Rosters are public: the administrator of one cluster could list the custodian's share of another.
     const stored = found !== undefined && request.clusterNames.includes(found.cluster) ? found : undefined;
     const source = this.#source;
-    let attempt = (): Promise<Share> => this.#ask(request);
+    let attempt = (): Promise<Share> => this.#prompt(request);
     if (stored !== undefined) {
-      attempt = async () => this.#admit(await keys.decrypt(await readFileWithLimit(stored.file)), request);
+      attempt = async () => this.#parseAndValidate(await keys.decrypt(await readFileWithLimit(stored.file)), request);
     } else if (source !== undefined) attempt = () => this.readNamed(source, request);
     for (;;) {
       try {
@@ -68,22 +71,22 @@ export class CustodianShareReader {
         if (!prompts.interactive || NON_RETRYABLE_CODES.has(error.code)) throw error;
         showRecoverableError(this.#context, error);
         const retriesStored = stored !== undefined && (await prompts.confirm('Try your stored share again?'));
-        if (!retriesStored) attempt = () => this.#ask(request);
+        if (!retriesStored) attempt = () => this.#prompt(request);
       }
     }
   }
 
   wipe(): void {
-    for (const text of this.#entered.values()) text.wipe();
-    this.#entered.clear();
+    for (const text of this.#enteredShares.values()) text.wipe();
+    this.#enteredShares.clear();
   }
 
-  async #ask(request: RequestedShare): Promise<Share> {
+  async #prompt(request: RequestedShare): Promise<Share> {
     const { prompts, cwd, signal } = this.#context;
     const { name, gpg } = this.#participant;
     prompts.quiet(true);
-    const which = request.wanted.replace(/^the /, '').replace(/shares$/, 'share');
-    let text = await prompts.secret(`${name}, your ${which} (hidden; leave it empty to give a file)`, {
+    const shareLabel = request.wanted.replace(/^the /, '').replace(/shares$/, 'share');
+    let text = await prompts.secret(`${name}, your ${shareLabel} (hidden; leave it empty to give a file)`, {
       instead: '--share-file FILE',
     });
     if (text.length === 0) {
@@ -92,8 +95,8 @@ export class CustodianShareReader {
     }
     const copy = text.clone();
     try {
-      const share = this.#admit(text, request);
-      this.#entered.set(this.#fingerprint(request), copy.clone());
+      const share = this.#parseAndValidate(text, request);
+      this.#enteredShares.set(this.#fingerprint(request), copy.clone());
       return share;
     } finally {
       copy.wipe();
@@ -101,7 +104,7 @@ export class CustodianShareReader {
   }
 
   /** Parses `text` and checks the share against the roster. Wipes `text`. */
-  #admit(text: Secret, { roster, otherRosters }: RequestedShare): Share {
+  #parseAndValidate(text: Secret, { roster, otherRosters }: RequestedShare): Share {
     let share: Share | undefined;
     try {
       share = parseShare(text, { single: countShares(roster) === 1 });

@@ -30,12 +30,12 @@ import {
 } from '../resolve-cluster-or-namespace.ts';
 import type { CustodianAuthenticator } from './custodian-auth.ts';
 import type { RequestedShare } from './read-share.ts';
-import { chooseReceiptSigningKey, listInvitedCustodians, type CustodianJoiningCeremony } from './identify-custodian.ts';
+import { chooseReceiptSigningKey, listInvitedCustodians, type JoiningCustodian } from './identify-custodian.ts';
 
 /** The parts of a `ceremony join` that are the same for every invitation. */
 export interface CeremonyJoinContext {
   readonly context: CommandContext;
-  readonly participant: CustodianJoiningCeremony;
+  readonly participant: JoiningCustodian;
   readonly loaded: LoadedCeremonyScript;
   /** The cluster from the custodian's own quorate.yaml. */
   readonly cluster: ConnectedCluster;
@@ -45,7 +45,7 @@ export interface CeremonyJoinContext {
 interface StepOptions {
   readonly journal: ShareSubmissionJournal;
   /** Called after the servers are checked and before the share is read. Throws to refuse. */
-  readonly review?: (joining: InvitationContext, serverState: readonly string[]) => Promise<void>;
+  readonly review?: (invitationContext: InvitationContext, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: RequestedShare) => Promise<Share>;
   /** Called after the share is read, just before it is sent. Throws if the share is no longer needed. */
@@ -64,68 +64,73 @@ export interface SignedCustodianReceipt {
  * before the next begins, so that a second call resumes and never submits a share that would count twice.
  */
 export async function answerCeremonyInvitation(
-  setting: CeremonyJoinContext,
+  joinContext: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   options: StepOptions,
 ): Promise<SignedCustodianReceipt> {
-  const { context, participant, loaded, cluster, login } = setting;
+  const { context, participant, loaded, cluster, login } = joinContext;
   const { journal } = options;
   const { signal } = context;
-  const known = (cluster.config?.namespaces ?? []).map(({ path }) => path);
-  const namespace = resolveInvitationNamespace(invitation, loaded, known);
+  const configuredNamespaces = (cluster.config?.namespaces ?? []).map(({ path }) => path);
+  const namespace = resolveInvitationNamespace(invitation, loaded, configuredNamespaces);
   assertCeremonyScriptNamespaceMatches(cluster, namespace);
-  const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, (peer) =>
+  const target = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, (peer) =>
     login.login(peer, invitation),
   );
   const custodian = participant.name;
-  const joining: InvitationContext = {
+  const invitationContext: InvitationContext = {
     invitation,
     loaded,
     custodian,
-    cluster: place.cluster,
+    cluster: target.cluster,
     signal,
-    login: place.login,
+    login: target.login,
   };
-  const roster = invitation.task.give === 'proof' ? undefined : validateInvitationRoster(joining, place.roster);
-  const message = roster === undefined ? findOwnEncryptedShare(joining) : undefined;
+  const roster =
+    invitation.task.give === 'proof' ? undefined : validateInvitationRoster(invitationContext, target.roster);
+  const message = roster === undefined ? findOwnEncryptedShare(invitationContext) : undefined;
   // A rotation's script may leave out the SSH key of a custodian who keeps the one in the roster.
-  const listed = listInvitedCustodians(invitation, loaded).find(({ name }) => name === custodian)?.ssh;
-  const key = chooseReceiptSigningKey(participant, listed ?? findRosterEntryByCustodian(place.roster, custodian)?.ssh);
+  const listedFingerprint = listInvitedCustodians(invitation, loaded).find(({ name }) => name === custodian)?.ssh;
+  const key = chooseReceiptSigningKey(
+    participant,
+    listedFingerprint ?? findRosterEntryByCustodian(target.roster, custodian)?.ssh,
+  );
   const sign = async (body: CustodianReceiptBody): Promise<SignedCustodianReceipt> => ({
     body,
     line: await journal.done(body, await key.sign(serialiseCustodianReceiptBody(body))),
   });
 
-  const before = await journal.read();
-  if (before.kind === 'done') return before;
-  if (before.kind === 'answered') return sign(before.body);
-  await assertNamespaceSealStatusReadable(place, signal);
-  const surveys = await verifyClusterMatchesInvitation(joining);
-  const serverState = before.kind === 'sending' ? [] : await verifyKeyOperationMatchesScript(joining, surveys);
-  await options.review?.(joining, serverState);
+  const savedState = await journal.read();
+  if (savedState.kind === 'done') return savedState;
+  if (savedState.kind === 'answered') return sign(savedState.body);
+  await assertNamespaceSealStatusReadable(target, signal);
+  const statuses = await verifyClusterMatchesInvitation(invitationContext);
+  const serverState =
+    savedState.kind === 'sending' ? [] : await verifyKeyOperationMatchesScript(invitationContext, statuses);
+  await options.review?.(invitationContext, serverState);
 
-  const { otherRosters = [] } = place;
-  const clusterNames = [place.cluster.name, place.roster?.cluster ?? place.cluster.name];
+  const { otherRosters = [] } = target;
+  const clusterNames = [target.cluster.name, target.roster?.cluster ?? target.cluster.name];
   let body: CustodianReceiptBody;
   if (message !== undefined)
-    body = await proveShare(participant, joining, message.ciphertext, { ...options, otherRosters });
+    body = await proveShare(participant, invitationContext, message.ciphertext, { ...options, otherRosters });
   else if (roster === undefined)
     throw new QuorateError('bug', 'the ceremony invitation requests neither a share nor a decryption test');
   else {
     const { wanted } = invitation;
     const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });
     try {
-      if (before.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
+      if (savedState.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
       await journal.sending();
-      const answers =
-        before.kind === 'sending'
-          ? await resumeShareSubmission(joining, share)
-          : await submitCustodianShare(joining, share);
+      const responses =
+        savedState.kind === 'sending'
+          ? await resumeShareSubmission(invitationContext, share)
+          : await submitCustodianShare(invitationContext, share);
       body = buildShareSubmissionReceipt(
-        joining,
+        invitationContext,
         share.x,
         findRosterEntryByCustodian(roster, custodian)?.fingerprint.sha256 ?? '',
-        answers,
+        responses,
       );
     } finally {
       share.bytes.wipe();
@@ -140,8 +145,8 @@ export async function answerCeremonyInvitation(
  * the proof is signed, because the last proof lets the ceremony put the new shares into effect.
  */
 async function proveShare(
-  { keys, home, name: holder }: CustodianJoiningCeremony,
-  joining: InvitationContext,
+  { keys, home, name: holder }: JoiningCustodian,
+  invitationContext: InvitationContext,
   ciphertext: string,
   { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
 ): Promise<CustodianReceiptBody> {
@@ -152,16 +157,21 @@ async function proveShare(
     await assertShareNotAlreadyHeld(
       home,
       share,
-      { cluster: joining.cluster.name, ceremony: joining.invitation.ceremony },
+      { cluster: invitationContext.cluster.name, ceremony: invitationContext.invitation.ceremony },
       otherRosters,
     );
-    body = buildShareDecryptionReceipt(joining, share, message, await submitCustodianShare(joining, share));
+    body = buildShareDecryptionReceipt(
+      invitationContext,
+      share,
+      message,
+      await submitCustodianShare(invitationContext, share),
+    );
   } finally {
     share.bytes.wipe();
   }
-  const { generation, ceremony } = joining.invitation;
+  const { generation, ceremony } = invitationContext.invitation;
   const fingerprint = { salt: body.proof?.salt ?? '', sha256: body.fingerprint.slice('sha256:'.length) };
-  const entry = { cluster: joining.cluster.name, holder, ceremony, x: body.x, fingerprint };
+  const entry = { cluster: invitationContext.cluster.name, holder, ceremony, x: body.x, fingerprint };
   // Invitations from earlier versions have no generation. They are joined as a single step, which keeps a copy.
   if (generation !== undefined) await saveCustodianShare(home, { ...entry, generation }, message);
   await onNewShare?.(message);

@@ -4,7 +4,7 @@ import { findCustodianShare } from '../../../custodian/share-store.ts';
 import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
 import {
   describeWhyShareIsRequested,
-  findRetiringShareFingerprint,
+  findOldShareFingerprint,
   isOldShareRejectionTest,
 } from '../../../remote/joining/consent-to-submit-share.ts';
 import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
@@ -20,34 +20,34 @@ export type ShareConsentDecision = 'yes' | 'no' | 'withdrawn';
 
 /** Asks the custodian before each use of a share. */
 export class ShareConsentPrompt {
-  readonly #setting: CeremonyJoinContext;
+  readonly #joinContext: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
   readonly #ownRoster: Roster | undefined;
   /** The fingerprint of the old share whose test the custodian has agreed to. Valid for one invitation. */
   #oldShare: string | undefined;
 
-  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
-    this.#setting = setting;
+  constructor(joinContext: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
+    this.#joinContext = joinContext;
     this.#channels = channels;
     this.#ownRoster = ownRoster;
   }
 
   async ask(invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
-    const { loaded, participant } = this.#setting;
+    const { loaded, participant } = this.#joinContext;
     const { name, keys } = participant;
-    const use = describeWhyShareIsRequested(invitation);
-    if (use === undefined) {
+    const purpose = describeWhyShareIsRequested(invitation);
+    if (purpose === undefined) {
       this.#say('Your share is decrypted and checked on this machine. It is not sent.');
       return 'yes';
     }
-    const agreed = this.#oldShare;
+    const agreedFingerprint = this.#oldShare;
     this.#oldShare = undefined;
-    if (agreed !== undefined && isOldShareRejectionTest(invitation, name, agreed)) {
-      this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
+    if (agreedFingerprint !== undefined && isOldShareRejectionTest(invitation, name, agreedFingerprint)) {
+      this.#say(`As you agreed, your old share will be sent to the servers, ${purpose}.`);
       return 'yes';
     }
-    const oldShare = findRetiringShareFingerprint(invitation, loaded, this.#ownRoster, name);
-    this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
+    const oldShare = findOldShareFingerprint(invitation, loaded, this.#ownRoster, name);
+    this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${purpose}.`);
     if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
     let decision: ShareConsentDecision = 'yes';
     if (keys.needsPassphrase()) {
@@ -62,7 +62,7 @@ export class ShareConsentPrompt {
    * Names the requested share. The share store decides whether it is the new one; the invitation's text is untrusted.
    */
   async #nameShare({ roster, ceremony, step }: SignedCeremonyInvitation): Promise<string> {
-    const { home, name } = this.#setting.participant;
+    const { home, name } = this.#joinContext.participant;
     if (roster === undefined) return 'share';
     if ((await findCustodianShare(home, roster, name))?.ceremony === ceremony) return 'new share';
     return step.id === RETIRE_OLD_SHARES_STEP ? 'old share' : 'share';
@@ -70,7 +70,7 @@ export class ShareConsentPrompt {
 
   /** Asks for consent. The prompt is withdrawn once other custodians have submitted enough shares. */
   async #confirm(question: string, invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
-    const { prompts, signal } = this.#setting.context;
+    const { prompts, signal } = this.#joinContext.context;
     const [withdrawn, answered] = [new AbortController(), new AbortController()];
     const watching = (async () => {
       while (this.#channels.inbox.isOpen(invitation) && this.#channels.inbox.successor(invitation) === undefined) {
@@ -93,6 +93,6 @@ export class ShareConsentPrompt {
   }
 
   #say(text: string): void {
-    printIndented(this.#setting.context.output, text);
+    printIndented(this.#joinContext.context.output, text);
   }
 }

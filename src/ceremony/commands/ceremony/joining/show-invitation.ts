@@ -13,7 +13,7 @@ import { wrapLines } from '../../../../core/text-layout.ts';
 export function showCeremonyInvitation(
   output: CommandContext['output'],
   { invitation, loaded, cluster, custodian }: InvitationContext,
-  seen: readonly string[],
+  serverState: readonly string[],
 ): void {
   const { paint } = output;
   const { script, kind } = loaded;
@@ -37,7 +37,7 @@ export function showCeremonyInvitation(
     row(id === step.id ? 'now      ->' : index === 0 ? 'steps' : '', `${index + 1} ${id}: ${title}`);
   }
   row('nonce', task.nonce);
-  for (const [index, line] of seen.entries()) row(index === 0 ? 'the servers' : '', line);
+  for (const [index, line] of serverState.entries()) row(index === 0 ? 'the servers' : '', line);
   for (const [index, line] of wrapLines(deriveVerificationWords(invitation).join(' '), 66).entries()) {
     output.say(paint.strong(`  ${(index === 0 ? 'words' : '').padEnd(13)}${line}`));
   }

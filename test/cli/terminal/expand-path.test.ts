@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { expandPath, resolveUserEnteredPath } from '../../../src/cli/terminal/shell-path.ts';
+import { expandPath, resolveUserEnteredPath } from '../../../src/cli/terminal/expand-path.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
 it.each([

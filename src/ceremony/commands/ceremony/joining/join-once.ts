@@ -9,7 +9,7 @@ import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
-export interface SingleCeremonyStepOptions {
+export interface JoinOnceOptions {
   readonly source?: ShareSource | undefined;
   readonly words?: string | undefined;
   readonly receipt?: string | undefined;
@@ -18,35 +18,36 @@ export interface SingleCeremonyStepOptions {
 
 /** Responds to one invitation and prints the receipt for the custodian to deliver. */
 export async function joinSingleCeremonyStep(
-  setting: CeremonyJoinContext,
+  joinContext: CeremonyJoinContext,
   invitation: CeremonyInvitation,
-  options: SingleCeremonyStepOptions,
+  options: JoinOnceOptions,
 ): Promise<void> {
-  const { context, participant } = setting;
+  const { context, participant } = joinContext;
   const { source, receipt: file } = options;
   const journal =
     file === undefined
       ? await openShareSubmissionJournal(context, participant, invitation, 'here')
       : createShareSubmissionJournal(file, invitation);
-  const shares = new CustodianShareReader(context, participant);
+  const shareReader = new CustodianShareReader(context, participant);
   try {
-    const receipt = await answerCeremonyInvitation(setting, invitation, {
+    const receipt = await answerCeremonyInvitation(joinContext, invitation, {
       journal,
-      async review(joining, serverState) {
-        showCeremonyInvitation(context.output, joining, serverState);
+      async review(invitationContext, serverState) {
+        showCeremonyInvitation(context.output, invitationContext, serverState);
         await confirmVerificationWords(context, invitation, options.words);
       },
-      readShare: (request) => (source === undefined ? shares.read(request) : shares.readNamed(source, request)),
+      readShare: (request) =>
+        source === undefined ? shareReader.read(request) : shareReader.readNamed(source, request),
       async onNewShare(message) {
-        const kept = options.keep ?? `${journal.file.replace(/\.receipt$/, '')}.pgp`;
-        await replaceFile(kept, message);
+        const shareFile = options.keep ?? `${journal.file.replace(/\.receipt$/, '')}.pgp`;
+        await replaceFile(shareFile, message);
         context.output.say(
-          `  your new share, encrypted to you: ${formatRelativePath(context.cwd, kept)}. Keep it safe.`,
+          `  your new share, encrypted to you: ${formatRelativePath(context.cwd, shareFile)}. Keep it safe.`,
         );
       },
     });
     showCustodianReceipt(context, journal, receipt.body, receipt.line);
   } finally {
-    shares.wipe();
+    shareReader.wipe();
   }
 }
