@@ -78,7 +78,7 @@ it('restores a lost node and signs again, in few commands, and keeps a wallet th
   const [signature = ''] = /^[\da-f]{128}$/m.exec(stdout) ?? [];
   expect(ed25519.verify(hexToBytes(signature), hexToBytes('c0ffee'), hexToBytes(publicKey))).toBe(true);
   expect(stdout).toContain('its share was decrypted');
-  expect(stderr).toContain('the backup holds the key share that the MPC node north staged');
+  expect(stderr).toContain('the backup holds the key share that the MPC node north stored');
   expect(stdout).toContain('epoch 3 is committed');
 
   const stopped = await stop();
