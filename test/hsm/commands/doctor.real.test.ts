@@ -253,7 +253,10 @@ it('warns at once when the plugin is to run on a Node that the server may not re
   await symlink(process.execPath, join(home, 'node'));
   const node = ['--name', 'other', '--node', 'home/node'];
   const { status, stderr } = await run('plugin', 'install', '--dir', 'plugins', ...node);
-  expect([status, stderr]).toEqual([0, expect.stringContaining(`${home} is not accessible to all users`) as unknown]);
+  expect([status, stderr]).toEqual([
+    0,
+    expect.stringContaining(`${home}, which is not accessible to all users`) as unknown,
+  ]);
 });
 
 it('finds a plugin that is a link out of its folder, and a configuration that begins with a mark', async () => {

@@ -223,7 +223,7 @@ describe('node tls --check', () => {
 
   it('finds what is missing, of another node, or without limits', async () => {
     const cases: readonly (readonly [Map<Name, string>, RegExp])[] = [
-      [new Map([...roots].slice(0, 2)), /^WRONG +east +has no tls-root/m],
+      [new Map([...roots].slice(0, 2)), /^WRONG +east +has no TLS root certificate/m],
       [
         new Map([...roots, ['south', roots.get('north') ?? '']]),
         /^WRONG +south .*not signed with the node's signing key/m,

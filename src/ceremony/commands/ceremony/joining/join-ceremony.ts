@@ -103,7 +103,7 @@ async function joinSession(
     }).run();
     if (result.kind === 'ended') return undefined;
     context.output.say();
-    context.output.say('The ceremony was resumed. Compare its new verification words with the administrator.');
+    context.output.say('The ceremony was resumed. Compare its new verification words.');
     return result.next;
   });
 }
