@@ -10,7 +10,7 @@ const BUILT_IN_PATH = /^(?:sys|auth\/token|identity)\/\S*$/;
 
 /** Code before a path that is compared, names a setup resource or an audit entry, is in a policy, or is in a message. */
 const NOT_A_CALL_BEFORE =
-  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:createVaultResource|find|rule|\w+Rules)\(|\.settle\(name, |\brequireSuccessStatus\(name, '\w+', )$/;
+  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:createVaultResource|findWrite|rule|\w+Rules)\(|\.settle\(name, |\brequireSuccessStatus\(name, '\w+', )$/;
 
 /** Code after the path of a policy rule: its capabilities. */
 const NOT_A_CALL_AFTER = /^,\s+\[?'(?:create|read|update|delete|list)'/;
