@@ -80,7 +80,7 @@ async function copiesAfter(script: string): Promise<number> {
 
 it.each([
   ['a file', 'const secret = await files.readSecretFile(process.argv[1]);'],
-  ['a descriptor', 'const secret = await files.readSecretDescriptor(3);'],
+  ['a descriptor', 'const secret = await files.readSecretFromFd(3);'],
 ])('a share from %s is nowhere in memory once it was wiped', async (_, read) => {
   expect(await copiesAfter(`${read} ${LITTER} secret.wipe();`)).toBe(0);
 });

@@ -147,10 +147,10 @@ it.each([
   ['bash', withoutProc],
 ])("with %s as sh, a killed quorate's program is terminated", async (_, createPlatform) => {
   const file = join(await folderOnEveryPlatform(), 'pid');
-  const script = `const { startOrphanGuard } = await load('core/programs/kill-orphaned-child.ts');
+  const script = `const { startChildWatchdog } = await load('core/programs/kill-orphaned-child.ts');
     const { startChildJob } = await load('core/programs/child-job.ts');
     const command = ['sh', '-c', 'sleep 600 & echo $! >${file}; wait'];
-    await (await startChildJob({ command, env: process.env, cwd: '/', guard: startOrphanGuard() })).ended;`;
+    await (await startChildJob({ command, env: process.env, cwd: '/', guard: startChildWatchdog() })).ended;`;
   const [program = '', ...args] = [...(await createPlatform()), ...nodeWords(script)];
   const quorate = spawn(program, args, { stdio: 'ignore', detached: true });
   await waitUntil('the program runs', () => existsSync(file) && readFileSync(file, 'utf8').endsWith('\n'));
