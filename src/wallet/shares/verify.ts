@@ -227,12 +227,15 @@ async function checkEpochCommitment(
 function envelopeFindings(
   wallet: Wallet,
   epochs: readonly ShareEpochState[],
-  { node, envelopes }: MpcNodeKvStoreContents,
+  { node, statements, envelopes }: MpcNodeKvStoreContents,
 ): WalletFinding[] {
   if (envelopes instanceof QuorateError) {
     if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];
     const text = 'its encrypted shares were not checked: this Vault token cannot read them, and does not need to';
-    return envelopes.code === 'denied' ? [{ verdict: 'open', node, text }] : [];
+    if (envelopes.code === 'denied') return [{ verdict: 'open', node, text }];
+    // A store whose statements are unreadable too has already been reported.
+    if (statements instanceof QuorateError) return [];
+    return [{ verdict: 'unreachable', node, text: `cannot read its encrypted shares: ${envelopes.message}` }];
   }
   const unreadable: WalletFinding[] = [];
   const stored = new Map<number, SignedNodeStatement>();

@@ -89,7 +89,11 @@ function report(
   warnIfNoRedundancy(context, loadedWallet);
   if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
   return getExitStatusForKvStoreErrors(
-    stores.flatMap(({ statements }) => (statements instanceof QuorateError ? [statements] : [])),
+    stores.flatMap(({ statements, envelopes }) => {
+      if (statements instanceof QuorateError) return [statements];
+      // The operator's policy denies access to the encrypted shares by design.
+      return envelopes instanceof QuorateError && envelopes.code !== 'denied' ? [envelopes] : [];
+    }),
   );
 }
 
