@@ -49,6 +49,8 @@ export interface NewKeyShare extends Pick<ShareHeader, 'scheme' | 'index'> {
 interface Staging {
   readonly epoch: number;
   readonly commitment: CommitmentCheckResult;
+  /** Whether the verifier program checked the share in this call. It does not run for the committed share. */
+  readonly isAcceptedByVerifier: boolean;
 }
 
 /** The limit includes the committed epoch, earlier epochs kept until it is confirmed, and staged epochs. */
@@ -165,19 +167,20 @@ async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare)
       isSameShare(decrypted, buildHeader(epoch, decrypted.header.previous), newShare.share),
     );
   if (newShare.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
-    return { epoch: view.committed, commitment };
+    return { epoch: view.committed, commitment, isAcceptedByVerifier: false };
   }
   const epoch = newShare.epoch ?? (await chooseEpoch(wallet, node, localState, view, buildHeader, isStored));
   const header = buildHeader(epoch);
   await assertStageable(wallet, node, localState, view, epoch);
   await assertSameWalletKey(wallet, view, header);
-  if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: newShare.share });
+  const verify = wallet.verifier?.readsShare === true ? node.verify : undefined;
+  await verify?.([header], { node: node.name, share: newShare.share });
   await leaveLostEpoch(wallet, node, localState, view);
   if (newShare.epoch === undefined) assertNoOpenVote(wallet, node, localState, view, epoch);
   await storeShare(wallet, node, view, header, newShare.share);
   // Abandon only after storing, so that a node that sees the abandonment also sees the epoch to move its share to.
   if (newShare.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
-  return { epoch, commitment };
+  return { epoch, commitment, isAcceptedByVerifier: verify !== undefined };
 }
 
 /** Chooses an epoch without coordination between nodes: the open epoch of the same run, or else the next number. */

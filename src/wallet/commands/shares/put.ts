@@ -80,12 +80,12 @@ export const command = defineCommand({
     const newShare = await readNewShare(context, values, metadata);
     try {
       const node = await connect();
-      const { epoch, commitment } = await stageShare(loadedWallet.wallet, node, newShare);
+      const { epoch, commitment, isAcceptedByVerifier } = await stageShare(loadedWallet.wallet, node, newShare);
       newShare.share.fill(0);
       const verificationNote =
         commitment === 'checked'
           ? 'it matches its commitment'
-          : loadedWallet.wallet.verifier?.readsShare === true
+          : isAcceptedByVerifier
             ? 'the verifier program accepts the share'
             : "the share's content was not verified";
       return await reportStagedShare(context, loadedWallet, node, {

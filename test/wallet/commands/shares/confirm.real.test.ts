@@ -271,6 +271,20 @@ describe('a verifier', () => {
     await expectHeld(wallet, [1]);
   });
 
+  it('that reads shares is reported by put only if it ran', async () => {
+    const wallet = await createVerified(true);
+    const put = async (): Promise<string> => {
+      const options = ['--scheme', 'opaque', '--index', '1', '--commitment', PUBLIC_KEY, '--share-file', 'share'];
+      return unwrap((await succeed(wallet.run(wallet.words('north', 'put', ...options)))).stdout);
+    };
+    await writeFile(wallet.path('share'), 'a share', { mode: 0o600 });
+    expect(await put()).toContain('the verifier program accepts the share');
+    await succeed(wallet.put('south'));
+    expect((await wallet.settle()).json).toMatchObject({ committed: 2 });
+    await install(wallet, 'exit 1');
+    expect(await put()).toContain("stored and read back; the share's content was not verified");
+  });
+
   it('of public data never gets a share, and is not evidence', async () => {
     const wallet = await createVerified(false);
     await wallet.commit();
