@@ -57,10 +57,12 @@ export async function runShareRefreshUntilDone(
   const { wallet } = loadedWallet;
   const { node, changed } = watchKvStoreChanges(unwatchedNode);
   const did = [...done];
+  let hasRetired = false;
   let waitsFor: PendingShareRefreshPhase | undefined;
   for (;;) {
     const result = await runRefreshSteps(wallet, node);
     did.push(...result.steps);
+    hasRetired ||= result.hasRetired;
     const hasPhaseChanged = result.waitsFor !== waitsFor;
     waitsFor = result.waitsFor;
     if (waitsFor === undefined || Date.now() >= deadline) break;
@@ -71,7 +73,7 @@ export async function runShareRefreshUntilDone(
     }
   }
   if (did.length === 0 && waitsFor === undefined) await renewBackup(wallet, node);
-  return { did, waitsFor, warnings: await collectRefreshWarnings(wallet, node, { did, waitsFor }, staged) };
+  return { did, waitsFor, warnings: await collectRefreshWarnings(wallet, node, { did, waitsFor, hasRetired }, staged) };
 }
 
 /** Verifies an idle node's backup again, and rewrites missing copies. */
@@ -90,7 +92,7 @@ async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
 async function collectRefreshWarnings(
   wallet: Wallet,
   node: MpcNode,
-  { did, waitsFor }: Omit<RefreshProgress, 'warnings'>,
+  { did, waitsFor, hasRetired }: Omit<RefreshProgress, 'warnings'> & { readonly hasRetired: boolean },
   staged: number | undefined,
 ): Promise<string[]> {
   const { view } = await readNodeWalletState(wallet, node);
@@ -126,7 +128,7 @@ async function collectRefreshWarnings(
     'unknown-signer': false,
   };
   return [
-    ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT_WARNING] : []),
+    ...(hasRetired ? [NEW_SNAPSHOT_WARNING] : []),
     ...listWalletStatusWarnings(wallet, view).flatMap(({ code, text }) => (isShown[code] ? [text] : [])),
   ];
 }
@@ -175,11 +177,16 @@ export function watchKvStoreChanges({ store, ...node }: MpcNode): {
 export async function runRefreshSteps(
   wallet: Wallet,
   node: MpcNode,
-): Promise<{ readonly steps: readonly string[]; readonly waitsFor: PendingShareRefreshPhase | undefined }> {
+): Promise<{
+  readonly steps: readonly string[];
+  readonly hasRetired: boolean;
+  readonly waitsFor: PendingShareRefreshPhase | undefined;
+}> {
   const steps: string[] = [];
+  let hasRetired = false;
   for (;;) {
     const step = await runNextRefreshStep(wallet, node);
-    if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
+    if (step.did === 'nothing') return { steps, hasRetired, waitsFor: step.waitsFor };
     const description = describeStep(step);
     if (steps.includes(description)) {
       throw new QuorateError(
@@ -191,6 +198,7 @@ export async function runRefreshSteps(
       );
     }
     steps.push(description);
+    hasRetired ||= step.did === 'retired';
   }
 }
 

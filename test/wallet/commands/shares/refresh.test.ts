@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { runRefreshSteps, watchKvStoreChanges } from '../../../../src/wallet/commands/shares/refresh-loop.ts';
+import type { CommandContext } from '../../../../src/cli/command-context.ts';
+import type { WalletWithConfig } from '../../../../src/wallet/cli/load-wallet.ts';
+import {
+  runRefreshSteps,
+  runShareRefreshUntilDone,
+  watchKvStoreChanges,
+} from '../../../../src/wallet/commands/shares/refresh-loop.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
 
 describe('the steps that a node can take', () => {
@@ -12,7 +18,18 @@ describe('the steps that a node can take', () => {
   it('are all taken at once', async () => {
     const { wallet, node } = await setUp();
     const steps = ['signed epoch 1', 'acknowledged epoch 1'];
-    expect(await runRefreshSteps(wallet, node)).toEqual({ steps, waitsFor: undefined });
+    expect(await runRefreshSteps(wallet, node)).toEqual({ steps, hasRetired: false, waitsFor: undefined });
+  });
+
+  it('cause the snapshot warning only if they retire an epoch, whatever their descriptions say', async () => {
+    const { wallet, north, stageAll } = makeWorld(['north'], 1);
+    const listWarnings = async (done: readonly string[]) =>
+      (await runShareRefreshUntilDone({} as CommandContext, { wallet } as WalletWithConfig, north.over(), 0, { done }))
+        .warnings;
+    await stageAll(1);
+    expect(await listWarnings(['retired nothing'])).toEqual([]);
+    await stageAll(2);
+    expect(await listWarnings([])).toEqual([expect.stringContaining('take a new snapshot')]);
   });
 
   it('end when the store does not keep what the node states', async () => {
