@@ -76,6 +76,11 @@ export function treatRollbacksAsShareLoss(walletState: WalletState, { rolledBack
   return { ...walletState, epochs: new Map(walletState.epochs).set(current.epoch, { ...current, readable }) };
 }
 
+/** Describes a wallet for which no commit record was found. A KV store that was not read may hold one. */
+export function describeMissingCommit(hasUnreadStore: boolean): string {
+  return hasUnreadStore ? 'the committed epoch is unknown' : 'no epoch is committed';
+}
+
 export function computeWalletStatus(
   wallet: Wallet,
   reportedState: WalletState,

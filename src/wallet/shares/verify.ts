@@ -19,7 +19,7 @@ import { mergeSignedStatements, countMissingSignedStatements } from './merge-sig
 import { isApprovedShare } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './sync-signed-statements.ts';
-import { listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
+import { describeMissingCommit, listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
 /** The contents of one KV store. A field holds the error if it could not be read. */
@@ -73,7 +73,8 @@ export async function verifyWallet(
     if (epochs.includes(epoch) || epoch.epoch > walletState.committed)
       findings.push(...listContradictionFindings(epoch));
   }
-  if (walletState.committed === 0) findings.push({ verdict: 'open', text: 'no epoch is committed' });
+  if (walletState.committed === 0)
+    findings.push({ verdict: 'open', text: describeMissingCommit(lists.size < stores.length) });
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
     findings.push(...epochFindings(wallet, walletState, epoch));

@@ -3,7 +3,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
 import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
-import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
+import { type WalletStatusWarning, computeWalletStatus, describeMissingCommit } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import {
   getExitStatusForKvStoreErrors,
@@ -114,7 +114,7 @@ function describeWalletState({ away, next, settled, committed, advice }: WalletS
       : settled || advice.length > 0
         ? advice.map((code) => ADVICE_LABELS[code]).join('; ') || 'all nodes agree'
         : committed === 0
-          ? 'no epoch is committed'
+          ? describeMissingCommit(away.length > 0)
           : 'not all nodes use the current key shares yet';
   return away.length === 0 ? state : `${state}; not read: ${away.join(', ')}`;
 }

@@ -2,7 +2,12 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
 import { type CollectedSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
-import { computeWalletStatus, type WalletStatus, treatRollbacksAsShareLoss } from '../../shares/status.ts';
+import {
+  computeWalletStatus,
+  describeMissingCommit,
+  type WalletStatus,
+  treatRollbacksAsShareLoss,
+} from '../../shares/status.ts';
 import {
   assessLossTolerance,
   getNoRedundancyWarning,
@@ -45,7 +50,7 @@ export function reportWalletStatus(
     (width) => [
       ...nodeLines(status, collected, width),
       '',
-      ...stateLines(context, status),
+      ...stateLines(context, status, collected),
       ...survivalLines(context, survival),
       ...formatSharedClusterWarnings(sharedClusters),
     ],
@@ -84,8 +89,15 @@ function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedSignedSt
   ];
 }
 
-function stateLines({ output: { paint } }: CommandContext, status: WalletStatus): string[] {
-  const committed = status.committed === 0 ? 'no epoch is committed' : `epoch ${status.committed} is committed`;
+function stateLines(
+  { output: { paint } }: CommandContext,
+  status: WalletStatus,
+  { lists }: CollectedSignedStatements,
+): string[] {
+  const committed =
+    status.committed === 0
+      ? describeMissingCommit(lists.size < status.nodes.length)
+      : `epoch ${status.committed} is committed`;
   const next = status.next === undefined ? '' : `; epoch ${status.next} is in progress`;
   const isUsedByAllNodes = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));
   return [

@@ -57,3 +57,23 @@ describe('shares verify with readable statements', () => {
     expect((await run('verify', 'treasury')).stdout.match(/DOWN/g)).toHaveLength(1);
   });
 });
+
+describe.each(['status treasury', 'list', 'verify treasury'])('shares %s without a commit record', (command) => {
+  const down = { statements: 500, envelopes: 500 };
+
+  it.each([
+    ['every KV store', down],
+    ['one KV store', {}],
+  ])('reports an unknown epoch if %s is unreadable', async (_which, north) => {
+    const run = await setUp({ north, south: down });
+    const { status, stdout } = await run(...command.split(' '));
+    expect(status).toBe(2);
+    expect(stdout).toContain('the committed epoch is unknown');
+    expect(stdout).not.toContain('no epoch is committed');
+  });
+
+  it('reports that no epoch is committed if every KV store was read', async () => {
+    const run = await setUp({ north: {}, south: {} });
+    expect((await run(...command.split(' '))).stdout).toContain('no epoch is committed');
+  });
+});
