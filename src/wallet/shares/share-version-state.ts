@@ -300,10 +300,15 @@ export function buildCommitRecord(
         hint,
       );
     }
-    if (
-      serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header) ||
-      found.header.threshold !== wallet.threshold
-    ) {
+    if (found.header.threshold !== wallet.threshold) {
+      throw epochConflictError(
+        wallet,
+        epochState.epoch,
+        `${node} stored a share with threshold ${found.header.threshold}, but the wallet's threshold is ${wallet.threshold}`,
+        'The key shares in use are unchanged. Set the same, correct threshold on every machine. If the share has the wrong threshold, run the MPC protocol again on all nodes, and store the result with quorate shares put without --epoch.',
+      );
+    }
+    if (serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header)) {
       const difference = found.header.run === first.found.header.run ? 'sets' : 'runs';
       throw epochConflictError(
         wallet,

@@ -114,6 +114,15 @@ describe('verifying a wallet', () => {
     expect(await find({ envelopes: [{ ...envelope, text: '{}' }] })).toHaveLength(2);
   });
 
+  it('names both thresholds if the threshold was changed after staging', async () => {
+    const { wallet, stageAll, stores } = setUp();
+    await stageAll(1);
+    const findings = await verifyWallet({ ...wallet, threshold: 1 }, stores(), () => Promise.resolve({ by: 'nobody' }));
+    expect(wrong(findings)).toEqual([
+      ": treasury, epoch 1: north stored a share with threshold 2, but the wallet's threshold is 1",
+    ]);
+  });
+
   it('finds another set under the same name: another key, or no point of the curve', async () => {
     const { stageAll, settle, verify } = setUp();
     await stageAll(1);
