@@ -184,11 +184,16 @@ async function buildKubernetesOptions(
     ...urlPort,
     server: {
       networks: serverNetworks,
-      ports: [...new Set(urls.map(({ port: urlPort }) => (urlPort === '' ? 443 : Number(urlPort))))],
+      ports: [...new Set(urls.map(getServerPort))],
     },
     login: { mount: login.mount, role: login.role, audience: role.audience },
     ca: await readCertificates(resolve(context.cwd, ca)),
   };
+}
+
+function getServerPort({ port, protocol }: URL): number {
+  if (port !== '') return Number(port);
+  return protocol === 'http:' ? 80 : 443;
 }
 
 function parseNodeNetworks(option: string, entries: readonly string[]): ReadonlyMap<string, readonly string[]> {
