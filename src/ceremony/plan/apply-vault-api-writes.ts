@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -26,9 +27,16 @@ export const apiWriteSchema = v.strictObject({
 
 export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
 
+/** The result of a comparison in which every returned field matches, but a written field is not returned. */
+const PARTLY_COMPARED = 'partly compared';
+
+/** A path that enables a mount or an audit device. The server rejects a second write to it. */
+const ENABLE_PATH_PATTERN = /(?:^|\/)sys\/(?:auth|mounts|audit)\/(?!.*\/tune$)/;
+
 /**
  * Applies reviewed writes in order and reads each back. Skips a write that is already in effect, so that a resumed
- * ceremony does not fail with "path is already in use". If a value that this ceremony wrote has since been corrected
+ * ceremony does not fail with "path is already in use". A write with a field that the server does not return, such as
+ * a password, is in effect only if the record shows it. If a value that this ceremony wrote has since been corrected
  * manually, keeps it after a recorded confirmation.
  * @throws QuorateError `server-error`, `denied`; `server-response` if the value read back differs from the one written;
  * `outcome-unknown` if the old value is still there.
@@ -38,16 +46,14 @@ export async function applyCeremonyScriptApiWrites(
   session: PeerSession,
   writes: readonly ApiWrite[],
 ): Promise<void> {
-  for (const { path, data } of writes) {
+  for (const [index, { path, data }] of writes.entries()) {
     const before = await findDifferingFields(session, path, data);
-    if (before === 'none') {
-      await run.record({
-        event: 'note',
-        text: `POST ${path}: skipped, the server already matches the ceremony script`,
-      });
+    const skipReason = findSkipReason(run, { path, data }, writes.slice(0, index), before);
+    if (skipReason !== undefined) {
+      await run.record({ event: 'note', text: `POST ${path}: skipped, ${skipReason}` });
       continue;
     }
-    if (before !== 'unreadable' && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;
+    if (isDifference(before) && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;
     await session.write(path, data, { signal: run.signal });
     await run.record({
       event: 'write',
@@ -58,14 +64,40 @@ export async function applyCeremonyScriptApiWrites(
     });
     const compare = (): Promise<string> => findDifferingFields(session, path, data);
     // An unreadable path may not have existed before, so it is no evidence of a stale read.
-    const isStale = (current: string): boolean => current === before && current !== 'unreadable';
+    const isStale = (current: string): boolean => current === before && isDifference(current);
     const after = await waitUntilChangeVisible(path, compare, isStale, { signal: run.signal });
-    if (after !== 'none' && after !== 'unreadable') {
+    if (isDifference(after)) {
       throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
         hint: 'Correct the value on the server and resume the ceremony, which asks whether to keep your correction.',
       });
     }
   }
+}
+
+/** Reports whether a result of `findDifferingFields` names differing fields. */
+function isDifference(comparison: string): boolean {
+  return comparison !== 'none' && comparison !== 'unreadable' && comparison !== PARTLY_COMPARED;
+}
+
+/** Returns the reason not to send a write, or undefined if it must be sent. */
+function findSkipReason(
+  { events }: CeremonyContext,
+  { path, data }: ApiWrite,
+  earlierWrites: readonly ApiWrite[],
+  comparison: string,
+): string | undefined {
+  if (comparison === 'none') return 'the server already matches the ceremony script';
+  if (comparison !== PARTLY_COMPARED) return undefined;
+  // The record has no values, so writes of the same fields to one path are distinguished by their order. Writes before
+  // the last `plan.done` belong to other actions of a root token plan.
+  const hasSameFields = (fields: readonly string[] = []): boolean =>
+    isDeepStrictEqual(fields.toSorted(), Object.keys(data).sort());
+  const recorded = events
+    .slice(events.findLastIndex(({ event }) => event === 'plan.done') + 1)
+    .filter((one) => one.event === 'write' && one.request === `POST ${path}` && hasSameFields(one.fields));
+  const earlier = earlierWrites.filter((one) => one.path === path && hasSameFields(Object.keys(one.data)));
+  if (recorded.length > earlier.length) return 'this ceremony has already written it';
+  return ENABLE_PATH_PATTERN.test(path) ? 'already enabled; the fields that the server returns match' : undefined;
 }
 
 function wasWritten(run: CeremonyContext, path: string): boolean {
@@ -90,8 +122,8 @@ async function confirmKeepManualFix(run: CeremonyContext, path: string, fields: 
 
 /**
  * Returns the names of the fields that differ between `data` and the server's data at `path`, or `none`, or
- * `unreadable`. Ignores fields that the server does not return, such as a password; if it returns none of the fields,
- * the result is `unreadable`.
+ * `unreadable`. If the server does not return a field, such as a password, the result is `PARTLY_COMPARED` in place of
+ * `none`; if it returns none of the fields, the result is `unreadable`.
  */
 async function findDifferingFields(
   session: PeerSession,
@@ -109,7 +141,10 @@ async function findDifferingFields(
   const different = comparable
     .filter(([key, value]) => !fieldMatchesReadBack(key, value, serverFields))
     .map(([key]) => key);
-  return different.length === 0 ? 'none' : different.join(', ');
+  if (different.length > 0) return different.join(', ');
+  // The `options` of a KV version 2 write are not stored, and a repeated check-and-set would fail.
+  const isCompared = (key: string): boolean => key in serverFields || (key === 'options' && 'metadata' in serverFields);
+  return Object.keys(data).every(isCompared) ? 'none' : PARTLY_COMPARED;
 }
 
 /** Merges a mount's nested `config` into the top level, because a written field may be returned in either. */

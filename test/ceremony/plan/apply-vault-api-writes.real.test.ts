@@ -74,6 +74,10 @@ function room(agree = false): Room {
   return { run: run as unknown as CeremonyContext, events, asked };
 }
 
+/** The events of a later ceremony with the same writes. A password cannot be compared, so it is written again. */
+const expectedInLaterCeremony = (writes: readonly ApiWrite[]): readonly string[] =>
+  writes.map(({ data }) => ('password' in data ? 'write' : 'note'));
+
 const names = (events: readonly RecordLine[]): readonly string[] => events.map(({ event }) => event);
 
 describe('first writes', () => {
@@ -94,11 +98,59 @@ describe('first writes', () => {
 
     const again = room();
     await applyCeremonyScriptApiWrites(again.run, session(), WRITES);
-    expect(names(again.events)).toEqual(WRITES.map(() => 'note'));
+    expect(names(again.events)).toEqual(expectedInLaterCeremony(WRITES));
+
+    await applyCeremonyScriptApiWrites(first.run, session(), WRITES);
+    expect(names(first.events.slice(WRITES.length))).toEqual(WRITES.map(() => 'note'));
 
     const written = JSON.stringify([...first.events, ...again.events]);
     expect(written).not.toContain('correct horse');
     expect(written).not.toContain('capabilities');
+    // The quota of 100 requests per minute would delay the later tests.
+    await callPeer(live().cluster, 0, 'DELETE', 'sys/quotas/rate-limit/all', { token: live().rootToken });
+  });
+
+  it('change a password although every readable field matches, once for each write', async () => {
+    const setPassword = (password: string): ApiWrite => ({
+      path: 'auth/people/users/bo',
+      data: { password, token_policies: ['reader'] },
+    });
+    const logIn = async (password: string): Promise<number> =>
+      (await callPeer(live().cluster, 0, 'POST', 'auth/people/login/bo', { body: { password } })).status;
+    const mount = { path: 'sys/auth/people', data: { type: 'userpass' } };
+    await applyCeremonyScriptApiWrites(room().run, session(), [mount, setPassword('first')]);
+
+    const { run, events } = room();
+    await applyCeremonyScriptApiWrites(run, session(), [setPassword('second')]);
+    expect(await logIn('second')).toBe(200);
+    // A resume skips only the write that was recorded.
+    await applyCeremonyScriptApiWrites(run, session(), [setPassword('second'), setPassword('third')]);
+    expect(names(events)).toEqual(['write', 'note', 'write']);
+    expect(await logIn('third')).toBe(200);
+    // A root token plan applies its actions one at a time.
+    await run.record({ event: 'plan.done', action: 1 });
+    await applyCeremonyScriptApiWrites(run, session(), [setPassword('fourth')]);
+    expect(await logIn('fourth')).toBe(200);
+  });
+
+  it('are not repeated where the server would refuse: an enabled mount, a check-and-set', async () => {
+    const writes = [
+      { path: 'sys/auth/once', data: { type: 'userpass', plugin_name: 'userpass' } },
+      { path: 'quorate/data/once', data: { data: { a: 'b' }, options: { cas: 0 } } },
+    ];
+    const mount = { path: 'sys/mounts/quorate', data: { type: 'kv-v2' } };
+    await applyCeremonyScriptApiWrites(room().run, session(), [mount]);
+    // A new KV version 2 mount rejects requests while it initialises.
+    await expect
+      .poll(
+        async () => (await callPeer(live().cluster, 0, 'GET', 'quorate/config', { token: live().rootToken })).status,
+        { timeout: 10_000 },
+      )
+      .toBe(200);
+    await applyCeremonyScriptApiWrites(room().run, session(), writes);
+    const { run, events } = room();
+    await applyCeremonyScriptApiWrites(run, session(), writes);
+    expect(names(events)).toEqual(['note', 'note']);
   });
 
   it('are written again where the server has something else', async () => {
@@ -175,7 +227,9 @@ describeOn('vault')('first writes on HashiCorp Vault', () => {
     expect(names(first.events)).toEqual(writes.map(() => 'write'));
     const again = room();
     await applyCeremonyScriptApiWrites(again.run, session, writes);
-    expect(names(again.events)).toEqual(writes.map(() => 'note'));
+    expect(names(again.events)).toEqual(expectedInLaterCeremony(writes));
+    await applyCeremonyScriptApiWrites(first.run, session, writes);
+    expect(names(first.events.slice(writes.length))).toEqual(writes.map(() => 'note'));
     expect(
       await codeOf(
         applyCeremonyScriptApiWrites(again.run, session, [
