@@ -67,14 +67,16 @@ function drillStep(): CeremonyStep {
           },
         );
       }
+      // No custodian is identified if every remote custodian's response or receipt was lost.
+      const names = givers.join(', ') || 'unidentified custodians';
       await run.record({
         event: 'check',
         code: DRILL_CHECK,
         ok: true,
-        finding: `these custodians' shares are valid: ${givers.join(', ')}`.slice(0, 390),
+        finding: `these custodians' shares are valid: ${names}`.slice(0, 390),
         facts: { givers: givers.join(', ').slice(0, 390), unchanged: after },
       });
-      const result = `Drill passed. The servers accepted the shares of ${givers.join(', ')}.`;
+      const result = `Drill passed. The servers accepted the shares of ${names}.`;
       for (const line of wrapLines(result, 80, '  ')) run.people.say(line);
     },
   };

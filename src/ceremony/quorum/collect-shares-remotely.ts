@@ -64,7 +64,11 @@ export async function collectSharesRemotely(
       if (last?.decides === true && !isConfirmed)
         return { kind: 'open', why: "no custodian's signed receipt shows that the server accepted the final share" };
       const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
-      return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };
+      return {
+        kind: 'complete',
+        made: { issued, encoded },
+        givers: receipts.filter(wasShareAccepted).map(({ custodian }) => custodian),
+      };
     }
     if (kind === 'lost') {
       // A new share that may have arrived is never resubmitted, because it could count twice. With a new nonce, all can
@@ -79,4 +83,9 @@ export async function collectSharesRemotely(
     if (refusalIsAnswer) return { kind: 'wrong set' };
     run.people.say(`  ${createWrongSharesError(peer).message}. Submit all shares again.`);
   }
+}
+
+/** Excludes an `unclear` response: the server does not check a share that arrives after the threshold. */
+function wasShareAccepted({ said }: CustodianReceiptBody): boolean {
+  return said.some(({ answer }) => answer === 'counted' || answer === 'again' || answer === 'complete');
 }

@@ -127,6 +127,22 @@ describe('shares of remote custodians', () => {
     expect(outcome.invitations).toHaveLength(1);
   });
 
+  it('are not reported as accepted if they arrived after the threshold', async () => {
+    const operation = new FakeOperation();
+    // Bo's share reaches the threshold, but Cleo's receipt overtakes his.
+    const turns = [
+      0,
+      () => void operation.take('02'),
+      2,
+      () => operation.faults.push({ kind: 'complete', made: {} }),
+      1,
+    ];
+    expect(await collect(operation, turns).collected).toMatchObject({
+      kind: 'complete',
+      givers: ['Alice Example', 'Bo Example'],
+    });
+  });
+
   it('take effect only when a receipt says so', async () => {
     const last = { decides: true, sending: () => Promise.resolve() };
     const yes = collect(new FakeOperation({ vanishes: true }), [0, 1], { last });
