@@ -216,14 +216,19 @@ export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
             expectsAutoUnseal || (await migratePeerSeal(run, peer, { script, phase: 'after', kept }));
           // With the old stanza still present, shares unsealed the peer, which proves nothing. A resume restarts it
           // again.
-          if (script.from === script.to && !usedOnlyNewSeal) throw oldStanzaPresentError(peer.name);
+          if (!usedOnlyNewSeal) throw oldStanzaPresentError(peer.name, script);
           await recordVerifiedRestart(run, peer, script);
         }
       }),
   };
 }
 
-function oldStanzaPresentError(peer: string): QuorateError {
+function oldStanzaPresentError(peer: string, { to }: MigrateSealScript): QuorateError {
+  if (to === SHAMIR_SEAL_TYPE) {
+    return new QuorateError('not-ready', `${peer} was restarted with the old seal stanza`, {
+      hint: 'The peer is now migrated. Resume the ceremony to restart it once more, without a seal stanza.',
+    });
+  }
   return new QuorateError('not-ready', `${peer} was restarted with both the old and the new seal stanza`, {
     hint: 'The peer is now migrated. Resume the ceremony to restart it once more, with only the new stanza.',
   });
