@@ -1,7 +1,9 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
-import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
+import type { CeremonyContext, CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLockReleaseOnError, CEREMONY_LOCK_CHECK, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
+import { isLockRecordedAsHeld, readCeremonyLock } from '../cluster/ceremony-lock.ts';
+import { getCeremonyOpenedEvent } from '../record/events.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
@@ -31,7 +33,7 @@ import {
   validateSealTestSettings,
   formatUntestedSealWarning,
 } from './migrate-seal/check-transit-seal.ts';
-import { failedCheck, type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
+import { failedCheck, isFailedCheckOverridden, type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
@@ -154,28 +156,36 @@ function finishMigrationStep(script: MigrateSealScript): CeremonyStep {
       await waitForRaftReplication(run, true);
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
-      // The lock was written under the old seal, so reading it shows that existing data is readable.
-      if (!(await withActivePeerSession(run, (session) => holdsCeremonyLock(run, session)))) {
-        throw new QuorateError(
-          'server-response',
-          'the ceremony lock taken before the migration is no longer held by this ceremony',
-          {
-            hint: 'Another ceremony took over the lock, or this is not the migrated cluster. Compare its data with the snapshot.',
-          },
-        );
-      }
-      await run.record({
-        event: 'check',
-        code: 'data',
-        ok: true,
-        finding: 'data written under the old seal is readable',
-      });
+      await verifyOldDataReadable(run);
       for (const text of formatMigrationNotes(script)) await recordAndShowNote(run, text);
       const { roster } = run;
       if (roster === undefined) return;
       await saveRosterInRecordFolder(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
     },
   };
+}
+
+/** Reads the ceremony lock, which was written under the old seal, to show that existing data is readable. */
+async function verifyOldDataReadable(run: CeremonyContext): Promise<void> {
+  const lock = await withActivePeerSession(run, (session) => readCeremonyLock(session, { signal: run.signal }));
+  // The lock check is also overridden for a takeover, after which the lock must still exist.
+  if (lock.kind === 'missing' && isFailedCheckOverridden(run, CEREMONY_LOCK_CHECK) && !isLockRecordedAsHeld(run)) {
+    await recordAndShowNote(
+      run,
+      'Not checked whether data written under the old seal is readable: there is no ceremony lock to read. Read an existing secret to verify it.',
+    );
+    return;
+  }
+  if (lock.kind !== 'held' || lock.holder.ceremony !== getCeremonyOpenedEvent(run.events).id) {
+    throw new QuorateError(
+      'server-response',
+      'the ceremony lock taken before the migration is no longer held by this ceremony',
+      {
+        hint: 'Another ceremony took over the lock, or this is not the migrated cluster. Compare its data with the snapshot.',
+      },
+    );
+  }
+  await run.record({ event: 'check', code: 'data', ok: true, finding: 'data written under the old seal is readable' });
 }
 
 function formatMigrationNotes({ from, to }: MigrateSealScript): readonly string[] {
