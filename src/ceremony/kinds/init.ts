@@ -79,6 +79,15 @@ function checkUnreachablePeers(
   ];
 }
 
+/** Returns the passed check that nothing is initialised yet, which covers only the peers that responded. */
+function reportUninitialised({ namespace }: InitScript, statuses: readonly PeerStatus[]): PreflightFinding[] {
+  const reachable = statuses.filter(({ state }) => state !== 'unreachable');
+  if (reachable.length === 0) return [];
+  if (namespace !== undefined) return [passedCheck('uninitialised', `the namespace ${namespace} does not exist yet`)];
+  const subject = reachable.length === statuses.length ? 'no peer' : 'no reachable peer';
+  return [passedCheck('uninitialised', `${subject} is initialised`)];
+}
+
 /**
  * Checks that the script enables an audit device on HashiCorp Vault. OpenBao reads its audit devices from its
  * configuration, which cannot be inspected before init.
@@ -157,16 +166,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
         ),
       ),
       ...unreachableFindings,
-      ...(initialised.length + unreachableFindings.length === 0
-        ? [
-            passedCheck(
-              'uninitialised',
-              script.namespace === undefined
-                ? 'no peer is initialised'
-                : `the namespace ${script.namespace} does not exist yet`,
-            ),
-          ]
-        : []),
+      ...(initialised.length + unreachableFindings.length === 0 ? reportUninitialised(script, statuses) : []),
       ...checkSameVersion(statuses),
       ...(sealTypes.size > 1
         ? [

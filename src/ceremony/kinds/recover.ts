@@ -36,7 +36,8 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
     }));
     if (unsealed.length === 0) {
       const states = statuses.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
-      findings.push(passedCheck('all-sealed', `no peer is unsealed; ${states}`));
+      const subject = statuses.some(({ state }) => state === 'unreachable') ? 'no reachable peer' : 'no peer';
+      findings.push(passedCheck('all-sealed', `${subject} is unsealed; ${states}`));
     }
     if (!isKnownPeer) {
       const fix = `Peers: ${cluster.peers.map(({ name }) => name).join(', ')}.`;

@@ -98,7 +98,13 @@ export async function runRotationPreflight(
 
 function checkPeersUnsealed(statuses: readonly PeerStatus[]): PreflightFinding[] {
   const sealed = statuses.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
-  if (sealed.length === 0) return [passedCheck('unsealed', 'all peers are unsealed')];
+  if (sealed.length === 0) {
+    // `checkPeersReachable` reports the failure for an unreachable peer.
+    const unreachable = statuses.filter(({ state }) => state === 'unreachable').map(({ peer }) => peer.name);
+    if (unreachable.length === 0) return [passedCheck('unsealed', 'all peers are unsealed')];
+    if (unreachable.length === statuses.length) return [];
+    return [passedCheck('unsealed', `all reachable peers are unsealed; not checked: ${unreachable.join(', ')}`)];
+  }
   return sealed.map((status) =>
     failedCheck(
       'unsealed',

@@ -83,3 +83,13 @@ it('a drill that is interrupted before any line of its record leaves the cluster
   };
   await Promise.all(events.slice(first + 1).map((_, index) => interruptBefore(first + index + 2)));
 }, 60_000);
+
+it('a drill does not report an unreachable peer as unsealed', async () => {
+  for (const server of servers.servers.slice(2)) servers.down.add(server);
+  const ceremony = await prepare();
+  expect(await codeOf(ceremony.start())).toBe('preflight-failed');
+  const checks = (await eventsOf(ceremony.folder)).filter((one) => one.event === 'check' && one.code === 'unsealed');
+  expect(checks).toMatchObject([
+    { finding: `all reachable peers are unsealed; not checked: ${servers.peers[2]?.name}` },
+  ]);
+});

@@ -382,3 +382,18 @@ describe('an init of peers that are of two clusters', () => {
     expect(servers.shares).toEqual([]);
   });
 });
+
+it.each([
+  [1, ['no reachable peer is initialised']],
+  [3, []],
+])('an init does not report %i unreachable peers of 3 as uninitialised', async (count, expected) => {
+  const own = new QuorumServers({ peers: 3, initialised: false });
+  for (const server of own.servers.slice(-count)) own.down.add(server);
+  const ceremony = await prepare({}, own);
+  expect(await codeOf(ceremony.start())).toBe('preflight-failed');
+  const events = await eventsOf(ceremony.folder ?? '');
+  const findings = events.flatMap((one) =>
+    one.event === 'check' && one.code === 'uninitialised' ? [one.finding] : [],
+  );
+  expect(findings).toEqual(expected);
+});
