@@ -109,7 +109,17 @@ export async function verifyRoster(
 
 /** Returns the roster whose holders must have signed. Checks that `roster` lists all shares of `before` as previous. */
 function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster {
-  if (roster.generation === 1) return roster;
+  if (roster.generation === 1) {
+    if (before === undefined) return roster;
+    // A first generation sets its own threshold, so one signer could otherwise replace the trusted roster.
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster for generation 1 of ${roster.cluster} cannot follow a previous roster`,
+      {
+        hint: 'After a share rotation, do not trust this roster. Omit --before only if the cluster has never had a rotation.',
+      },
+    );
+  }
   const name = `generation ${roster.generation} of ${roster.cluster}`;
   const hint = 'Pass the roster from before the last share rotation, exactly as it was signed.';
   if (before === undefined)

@@ -95,6 +95,16 @@ describe('roster signatures', () => {
     expect(await verifyRoster(tool, path, { allowedSigners })).toMatchObject({ signed: [] });
   });
 
+  test('of a first generation do not replace those of a trusted roster', async () => {
+    const path = await written('restarted', { ...sampleRoster(), threshold: 1 }, ['Alice Example']);
+    for (const generation of [1, 4]) {
+      const before = { ...sampleRoster(), generation };
+      await expect(verifyRoster(tool, path, { allowedSigners, before })).rejects.toMatchObject({
+        code: 'roster-invalid',
+      });
+    }
+  });
+
   test('of the next generation: the custodians of the one before', async () => {
     const before = sampleRoster();
     const newcomer = { ...entry(3, 2), holder: 'Zoe Example' };
