@@ -282,7 +282,8 @@ export async function issueWrappedCustodianToken(
 
 /**
  * Disables all tickets of a ceremony by deleting their policy, and deletes their roles so that no more can be issued.
- * @returns false if the policy does not exist or this token may not read it.
+ * @returns false if the policy does not exist.
+ * @throws QuorateError as `toResponseError`, also if the policy cannot be read.
  */
 export async function deleteCustodianTokenPolicyAndRoles(
   issuer: CustodianTokenIssuer,
@@ -291,7 +292,8 @@ export async function deleteCustodianTokenPolicyAndRoles(
   const { session } = issuer;
   const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
   const response = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
-  if (response.status !== 200) return false;
+  if (response.status === 404) return false;
+  if (response.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, response);
   await issuer.announce([path]);
   await requestOrThrow(session, method, path);
   const roles = (await session.list(listPath('listTokenRoles')))

@@ -15,6 +15,7 @@ import { readRecord } from '../../record/read.ts';
 import { upgradeLegacyLine } from '../../record/legacy-events.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 
 /** Revokes a completed ceremony's manually issued tickets, if any, and reports a failure. */
 export async function revokeManuallyIssuedCustodianTokens(
@@ -26,19 +27,24 @@ export async function revokeManuallyIssuedCustodianTokens(
   const opened = lines[0];
   if (opened?.event !== 'ceremony.opened' || !listSentCeremonyInvitations(lines).some(requiresCustodianTokens)) return;
   const hadTickets = lines.some((line) => upgradeLegacyLine(line).event === 'tickets.bound');
+  const progress = { isLoggedIn: false };
   try {
     const { home = '' } = environment.cluster;
     // A ceremony may have left its namespace sealed.
-    const isRevoked = await withPeerSession(environment, await requireClusterLeader(environment), (session) =>
-      deleteCustodianTokenPolicyAndRoles(createCustodianTokenIssuer(session.inNamespace(home), folder), opened.id),
-    );
+    const isRevoked = await withPeerSession(environment, await requireClusterLeader(environment), (session) => {
+      progress.isLoggedIn = true;
+      return deleteCustodianTokenPolicyAndRoles(
+        createCustodianTokenIssuer(session.inNamespace(home), folder),
+        opened.id,
+      );
+    });
     if (isRevoked) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    if (!hadTickets) return;
-    output.say(
-      `This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`,
-    );
+    // The record does not show tickets that another operator issued if this token cannot read their policy.
+    if (!hadTickets && !progress.isLoggedIn) return;
+    const text = `This ceremony's manually issued tickets (custodians' Vault tokens), if any, could not be revoked: ${error.message}. They will expire automatically. To revoke them now, run quorate custodian ticket RECORD --end.`;
+    for (const line of wrapLines(text)) output.say(line);
   }
 }
 

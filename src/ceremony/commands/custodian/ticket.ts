@@ -9,6 +9,10 @@ import {
   type CustodianTokenIssuer,
   writeCustodianTokenPolicy,
 } from '../../remote/custodian-tokens.ts';
+import {
+  listCustodianTokenAccessors,
+  revokeCustodianTokensByAccessor,
+} from '../../remote/auto-issue-custodian-tokens.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
 import { getCeremonyOpenedEvent } from '../../record/events.ts';
@@ -67,7 +71,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [record = '']) {
-    const { ceremony, cluster: name } = await readCeremonyIdentity(resolve(context.cwd, record));
+    const { ceremony, cluster: name, accessors } = await readCeremonySummary(resolve(context.cwd, record));
     const invitation =
       values.remote === undefined
         ? undefined
@@ -93,7 +97,7 @@ export const command = defineCommand({
     };
     try {
       if (request !== undefined) await issueTicketFile(context, issuer, { ...request, ceremony, home }, invitation);
-      else if (values.end === true) await revokeAllTickets(context, issuer, ceremony);
+      else if (values.end === true) await revokeAllTickets(context, issuer, ceremony, accessors);
       else await bindAllTickets(context, issuer, { ceremony, home }, invitation);
     } finally {
       session.close();
@@ -132,10 +136,17 @@ function parseTicketRequest(values: Values): TicketRequest {
   return { holder: normalisePersonName(holder), cidrs: cidr, ttl: Number(minutes) * 60, output };
 }
 
-async function readCeremonyIdentity(path: string): Promise<{ readonly ceremony: string; readonly cluster: string }> {
+interface CeremonySummary {
+  readonly ceremony: string;
+  readonly cluster: string;
+  /** The accessors of the automatically issued tickets. */
+  readonly accessors: readonly string[];
+}
+
+async function readCeremonySummary(path: string): Promise<CeremonySummary> {
   const { lines } = await readRecord((await locateRecord(path)).record);
   const { id, cluster } = getCeremonyOpenedEvent(lines);
-  return { ceremony: id, cluster };
+  return { ceremony: id, cluster, accessors: listCustodianTokenAccessors(lines) };
 }
 
 /** Returns a ceremony's newest invitation in a folder, or undefined if there is none yet. */
@@ -193,7 +204,10 @@ async function revokeAllTickets(
   context: CommandContext,
   issuer: CustodianTokenIssuer,
   ceremony: string,
+  accessors: readonly string[],
 ): Promise<void> {
+  // Try both kinds before failing: a token may have the capabilities to revoke only one.
+  const unrevoked = await revokeCustodianTokensByAccessor(issuer.session, accessors);
   await deleteCustodianTokenPolicyAndRoles(issuer, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     throw new QuorateError(
@@ -204,5 +218,12 @@ async function revokeAllTickets(
       },
     );
   });
+  if (unrevoked.length > 0) {
+    throw new QuorateError(
+      'lease-unrevoked',
+      `no manually issued ticket is valid, but these automatic tickets (custodians' Vault tokens) may still be. Accessors: ${unrevoked.join(' ')}`,
+      { hint: 'Run this command again with the ceremony credentials, which can revoke tokens by accessor.' },
+    );
+  }
   context.output.result({ ceremony, ended: true }, () => [`The custodian tokens of ${ceremony} are revoked.`]);
 }
