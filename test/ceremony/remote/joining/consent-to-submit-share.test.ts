@@ -48,6 +48,16 @@ describe('the overview of a rotation', () => {
     expect(describeRosterChanges({ threshold: 2, custodians }, roster)).toEqual([]);
   });
 
+  it('lists a swapped SSH key, but not one that the script leaves out', () => {
+    const ssh = (letter: string): string => `SHA256:${letter.repeat(43)}`;
+    const withSsh = { ...roster, shares: roster.shares.map((entry) => ({ ...entry, ssh: ssh('A') })) };
+    const [alice, bo, cleo] = custodians;
+    const swapped = [{ ...alice, ssh: { fingerprint: ssh('A') } }, { ...bo, ssh: { fingerprint: ssh('B') } }, cleo];
+    expect(describeRosterChanges({ threshold: 2, custodians: swapped }, withSsh)).toEqual([
+      'keys that differ from your roster: Bo Example',
+    ]);
+  });
+
   it('lists a new custodian, a swapped key, a removed holder and another threshold', () => {
     const swapped = [custodians[0], { name: 'Bo Example', pgp: { fingerprint: pgp(8) } }, { name: 'Mallory' }];
     expect(describeRosterChanges({ threshold: 3, custodians: swapped }, roster)).toEqual([

@@ -101,17 +101,19 @@ function showWords(output: CommandContext['output'], invitation: CeremonyInvitat
 }
 
 /**
- * Lists how the script's custodians, OpenPGP keys and threshold differ from the custodian's own roster. A swapped key
- * would hand a share to an attacker.
+ * Lists how the script's custodians, keys and threshold differ from the custodian's own roster. A swapped OpenPGP key
+ * would hand a share to an attacker; a swapped SSH key would let an attacker sign as the custodian.
  */
 export function describeRosterChanges(script: object, roster: Roster | undefined): readonly string[] {
   if (roster === undefined) return [];
   const custodians = listCeremonyScriptCustodians(script);
   const { threshold } = script as { readonly threshold?: number };
   const added = custodians.filter(({ name }) => findRosterEntryByCustodian(roster, name) === undefined);
-  const rekeyed = custodians.filter(({ name, pgp }) => {
+  const rekeyed = custodians.filter(({ name, pgp, ssh }) => {
     const entry = findRosterEntryByCustodian(roster, name);
-    return entry !== undefined && entry.pgp !== pgp?.fingerprint;
+    if (entry === undefined) return false;
+    // A custodian without an SSH key in the script keeps the one in the roster.
+    return entry.pgp !== pgp?.fingerprint || (ssh !== undefined && entry.ssh !== ssh.fingerprint);
   });
   const removed = roster.shares.filter(({ holder }) => !custodians.some(({ name }) => name === holder));
   const describe = (label: string, names: readonly string[]): string[] =>
