@@ -37,7 +37,7 @@ export async function submitCustodianShare(
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const outcome = await submitShareOnce(context, share);
-  if ('gone' in outcome) throw new StaleInvitationError(outcome.gone);
+  if ('gone' in outcome) throw new StaleInvitationError(outcome.gone, { wasShareSent: true });
   return outcome;
 }
 

@@ -87,9 +87,12 @@ export async function verifyClusterMatchesInvitation({
 
 /** The error when the operation of an invitation is no longer on the server. */
 export class StaleInvitationError extends QuorateError {
-  constructor(why: string) {
-    super('not-ready', `${why}. No share was requested`, {
+  readonly wasShareSent: boolean;
+
+  constructor(why: string, { wasShareSent = false } = {}) {
+    super('not-ready', `${why}. ${wasShareSent ? 'Your share was sent, but not counted' : 'No share was requested'}`, {
       hint: 'This ceremony invitation is not current. Ask the administrator for the newest one.',
     });
+    this.wasShareSent = wasShareSent;
   }
 }

@@ -142,11 +142,13 @@ export class CeremonyJoinSession {
     const { kind } = await (await openShareSubmissionJournal(context, participant, invitation, 'home')).read();
     // If the journal has the servers' responses, only the receipt is resent, so no consent is needed.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
+    // An earlier attempt may have sent the share without reading the response.
+    const notSent = kind === 'sending' ? 'not sent this time, but may have been sent earlier' : 'not sent';
     if (decision === 'no') {
-      this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
+      this.#say(`Your share was ${notSent}. Type "again" to be asked again, or "stop" to leave.`);
       return 'declined';
     }
-    if (decision === 'withdrawn') return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
+    if (decision === 'withdrawn') return this.#skip(`Your share is no longer needed for this step. It was ${notSent}.`);
     await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
     await this.#channels.poll();
     if (inbox.isOpen(invitation)) return 'agreed';
@@ -172,7 +174,8 @@ export class CeremonyJoinSession {
       return 'done';
     } catch (error) {
       rethrowUnexpected(error);
-      if (error instanceof StaleInvitationError) return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
+      if (error instanceof StaleInvitationError)
+        return this.#skip(error.wasShareSent ? `${error.message}.` : SHARE_NOT_NEEDED_MESSAGE);
       if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
       response.retryAt = Date.now() + RETRY_DELAY_MS;
       if (response.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
