@@ -13,6 +13,7 @@ import {
 import { Secret } from '../../../src/core/secret.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
+import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
 
 const CEREMONY = '2027-01-12-drill-19fe0c2d';
@@ -40,6 +41,10 @@ describe('tickets', () => {
       expect(at(own.body, 'data', 'meta', 'custodian')).toBe(holder);
       expect(at(own.body, 'data', 'policies')).toEqual([`quorate-ticket-${CEREMONY}`]);
       token.wipe();
+      await writeFile(file, renderWrappedCustodianToken(ticket));
+      expect(await codeOf(unwrapCustodianTokenFile(peer, file, { ceremony: CEREMONY, custodian: holder }))).toBe(
+        'ticket-opened',
+      );
     }
     expect(paths.size).toBe(holders.length);
     expect([...paths][0]).toBe(`auth/token/create/quorate-ticket-${CEREMONY}-alice-o-neil`);

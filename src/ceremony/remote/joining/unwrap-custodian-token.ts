@@ -3,7 +3,8 @@ import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
-import type { Peer } from '../../../vault/cluster/peer.ts';
+import type { Peer, VaultResponse } from '../../../vault/cluster/peer.ts';
+import { toResponseError } from '../../../vault/responses/errors.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import {
   decodePasteableMessage,
@@ -58,7 +59,7 @@ export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string
  * Returns the token in a ticket file. On first use, checks the wrapping token's creation path, unwraps it, and saves
  * the token to the file.
  * @throws QuorateError `ticket-opened` if another client has unwrapped it, or quorate did not issue it for this
- * custodian and ceremony; `file-invalid`, `file-mode`.
+ * custodian and ceremony; `file-invalid`, `file-mode`; as `toResponseError`.
  */
 export async function unwrapCustodianTokenFile(
   peer: Peer,
@@ -104,6 +105,7 @@ async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret
   const wrappingToken = Secret.fromText(ticket.wrapped);
   try {
     const lookupResponse = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrappingToken });
+    assertTokenWasEvaluated(peer, 'the ticket lookup', lookupResponse);
     if (lookupResponse.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
     const expected = endpointPath('tokenCreateRole', {
       role_name: buildCustodianTokenRoleName(ticket.ceremony, ticket.holder),
@@ -115,6 +117,7 @@ async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret
     try {
       const response = await session.request(...apiCall('unwrap'));
       const { auth } = (response.body ?? {}) as { auth?: { client_token?: unknown } };
+      assertTokenWasEvaluated(peer, 'unwrapping the ticket', response);
       if (response.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
       if (typeof auth?.client_token !== 'string')
         throw createTicketUnwrapError('the wrapped response does not contain a token');
@@ -125,6 +128,16 @@ async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret
   } finally {
     wrappingToken.wipe();
   }
+}
+
+/**
+ * Throws unless the server accepted or rejected the wrapping token. A rate limit, an outage or a proxy's denial, which
+ * has no error text, is not evidence of theft.
+ */
+function assertTokenWasEvaluated(peer: Peer, request: string, response: VaultResponse): void {
+  const { status, errors } = response;
+  const isRejected = (status === 400 || status === 403) && errors.length > 0;
+  if (status !== 200 && !isRejected) throw toResponseError(peer.name, request, response);
 }
 
 function createTicketUnwrapError(why: string): QuorateError {
