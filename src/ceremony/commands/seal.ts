@@ -1,5 +1,6 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
+import { assertNoOptionsWithScript } from './script-options.ts';
 
 /** `quorate seal`: checks that a quorum of shares is available to unseal again, then seals every peer. */
 export const command = defineCommand({
@@ -21,9 +22,11 @@ export const command = defineCommand({
       text: 'overrides the check named "idle": seals even if a key operation is in progress, or a peer is unreachable',
     },
   ],
-  run: (context, values, [file]) =>
-    runCeremonyCommand(context, 'seal', values, {
+  run(context, values, [file]) {
+    assertNoOptionsWithScript(file, values, ['without-quorum']);
+    return runCeremonyCommand(context, 'seal', values, {
       file,
       flags: (cluster) => ({ 'title': `Seal of ${cluster}`, 'without-quorum': values['without-quorum'] ?? false }),
-    }),
+    });
+  },
 });
