@@ -40,9 +40,11 @@ export async function installNewRoster(
   if (shouldReplace) await replaceFile(rosterPath, await readTextFile(newRosterPath));
   const note = `share generation ${next.generation}: review, sign and commit this file`;
   const [existingName, newName] = [formatRelativePath(cwd, rosterPath), formatRelativePath(cwd, newRosterPath)];
+  const reason =
+    current === undefined || current.cluster === next.cluster ? 'newer' : `for the cluster ${current.cluster}`;
   output.say(
     shouldReplace
       ? `roster  ${existingName}   (${note})`
-      : `roster  ${newName}   (${note}; not copied to ${existingName}, which is newer)`,
+      : `roster  ${newName}   (${note}; not copied to ${existingName}, which is ${reason})`,
   );
 }

@@ -30,3 +30,19 @@ it('lets no older roster take the place of a newer one, unless a recovery made t
   expect(await namedAfter('drill')).toBe('generation: 2');
   expect(await namedAfter('recover')).toBe('generation: 1');
 });
+
+it.each([
+  [{ generation: 2 }, 'which is newer'],
+  [{ cluster: 'staging' }, 'which is for the cluster staging'],
+])('says why it keeps an existing roster with %o', async (changes, reason) => {
+  const [cwd, folder] = [await temporaryFolder(), await temporaryFolder()];
+  const path = join(cwd, 'roster.yaml');
+  await writeFile(path, renderRoster({ ...roster, ...changes }));
+  await writeFile(join(folder, 'roster.yaml'), renderRoster(roster));
+  const cluster = { config: { roster: path } } as unknown as ConnectedCluster;
+  const loaded = { kind: { name: 'drill' }, script: {} } as unknown as LoadedCeremonyScript;
+  const said: string[] = [];
+  const output = { ...capture(cwd).context.output, say: (line = '') => void said.push(line) };
+  await installNewRoster({ cwd, output }, cluster, loaded, folder);
+  expect(said.join(' ')).toContain(reason);
+});
