@@ -56,7 +56,7 @@ export const isPromptForObjections = (field: string): boolean => /\bobjections?\
 
 /** Answers that mean "no objection". Any other answer is treated as an objection, and the administrator is prompted. */
 const NO_OBJECTION =
-  /^(?:\W*|(?:no|none|nobody|nothing|nil|no one|n\/?a|0|without)(?: (?:objections?|objects|objected))?)[.!]?$/i;
+  /^(?:[\s\p{P}]*|(?:no|none|nobody|nothing|nil|no one|n\/?a|0|without)(?: (?:objections?|objects|objected))?)[.!]?$/iu;
 
 const EXPECTED_ANSWER = 'no objection';
 const MAX_DECISION_CHARS = 390;

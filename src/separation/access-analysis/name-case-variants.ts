@@ -6,10 +6,17 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
  * prefix.
  */
 export function listNameCaseVariants(name: string): readonly string[] {
-  const lastLetterChanged = name.replace(/[a-z](?=[^a-z]*$)/i, (letter) =>
-    letter === letter.toLowerCase() ? letter.toUpperCase() : letter.toLowerCase(),
-  );
+  const characters = Array.from(name);
+  const last = characters.findLastIndex((character) => swapCase(character) !== character);
+  const lastLetterChanged = characters.map((one, index) => (index === last ? swapCase(one) : one)).join('');
   return [...new Set([name, name.toLowerCase(), name.toUpperCase(), lastLetterChanged])];
+}
+
+/** Swaps a letter's case, unless the server would then read another name, as with `ß` and `SS`. */
+function swapCase(character: string): string {
+  const lower = character.toLowerCase();
+  const swapped = character === lower ? character.toUpperCase() : lower;
+  return swapped.toLowerCase() === lower ? swapped : character;
 }
 
 /** OpenBao converts a policy's name to lower case before it checks the ACL; Vault does so afterwards. */

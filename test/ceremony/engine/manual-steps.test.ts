@@ -1,0 +1,80 @@
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { CeremonyStep } from '../../../src/ceremony/engine/ceremony-kind.ts';
+import { type CeremonyEnvironment, resumeCeremony, startCeremony } from '../../../src/ceremony/engine/engine.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
+import type { ManualStep } from '../../../src/ceremony/people/participant-prompts.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../../src/cli/connect-cluster.ts';
+import { PromptCancelledError } from '../../../src/core/errors.ts';
+import { temporary } from '../record/samples.ts';
+
+const QUESTION = 'Does anybody object?';
+
+/**
+ * Creates a ceremony of three steps, of which the first two always report that they are done. The participants are
+ * asked for objections before each step in `askBefore`. A session takes its answers in order, and is cancelled at the
+ * first prompt without an answer.
+ */
+async function createCeremony(askBefore: readonly string[] = ['second']) {
+  const records = join(temporary(), 'records');
+  const base = await loadCeremonyScript('ceremony: drill\ntitle: A drill\ncluster: prod\n', 'script.yaml');
+  const ran: string[] = [];
+  const steps = ['first', 'second', 'last'].map((id): CeremonyStep => ({
+    id,
+    title: id,
+    who: 'administrator',
+    done: () => id !== 'last',
+    run: () => {
+      ran.push(id);
+      return Promise.resolve();
+    },
+  }));
+  const loaded = {
+    ...base,
+    script: { ...base.script, people: askBefore.map((before) => ({ before, say: QUESTION, record: ['objections'] })) },
+    kind: { ...base.kind, preflight: () => Promise.resolve([]), steps: () => steps },
+  };
+  let folder: string | undefined;
+  const session = async (...answers: string[]): Promise<void> => {
+    const next = (): string => {
+      const answer = answers.shift();
+      if (answer === undefined) throw new PromptCancelledError();
+      return answer;
+    };
+    const environment = {
+      cluster: { name: 'prod', peers: [] },
+      policy: DEFAULT_CEREMONY_POLICY,
+      signal: new AbortController().signal,
+      quorate: { version: '0.0.0', build: 'source' },
+      accepted: new Map(),
+      tools: { now: () => new Date() },
+      people: {
+        say: () => undefined,
+        act: ({ fields }: ManualStep) => Promise.resolve(Object.fromEntries(fields.map((field) => [field, next()]))),
+        acceptException: (_: string, word: string) => Promise.resolve(next() === word),
+      },
+    } as unknown as CeremonyEnvironment;
+    const onFolder = (created: string): void => {
+      folder = created;
+    };
+    await (folder === undefined
+      ? startCeremony(loaded, environment, { records, scriptFile: 'script.yaml', rehearsal: false, onFolder })
+      : resumeCeremony(loaded, environment, folder));
+    expect(answers).toEqual([]);
+  };
+  return { session, ran };
+}
+
+describe('an answer to a prompt for objections', () => {
+  it.each(['I object', 'Я против', '反对', 'أعترض', '👎'])('stops the ceremony: %s', async (answer) => {
+    const { session, ran } = await createCeremony();
+    await expect(session(answer, '')).rejects.toThrow("stopped by a participant's objection");
+    expect(ran).toEqual(['first']);
+  });
+
+  it.each(['', '-', '—', '/', '...', 'None.', 'no objections', 'n/a'])('is not an objection: "%s"', async (answer) => {
+    const { session, ran } = await createCeremony();
+    await session(answer);
+    expect(ran).toEqual(['first', 'second', 'last']);
+  });
+});
