@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { EXIT, isQuorateError, PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { runScriptedManualSteps, findUnrecordedManualSteps } from './manual-steps.ts';
+import { runScriptedManualSteps, findUnfinishedManualSteps } from './manual-steps.ts';
 import {
   readOverriddenChecks,
   formatFailedFindings,
@@ -239,7 +239,10 @@ async function runPreflightAndSteps(
     const guarded = step.guard?.bind(step, run) ?? ((work: () => Promise<void>) => work());
     if (startedSteps.has(step.id) && (await step.done(run))) {
       // Complete the manual steps that an earlier session left unfinished.
-      await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(manualSteps, recorder.lines)));
+      const unfinished = findUnfinishedManualSteps(manualSteps, recorder.lines, number);
+      currentStep = number;
+      await guarded(() => runScriptedManualSteps(run, script, unfinished));
+      currentStep = undefined;
       await recorder.append({
         event: 'step.skipped',
         step: number,

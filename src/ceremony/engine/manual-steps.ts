@@ -1,19 +1,34 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import type { ManualStep } from '../people/participant-prompts.ts';
-import type { RecordLine, RecordEventByName } from '../record/events.ts';
+import { filterRecordLines, type RecordLine, type RecordEventByName } from '../record/events.ts';
 import type { BaseCeremonyScript } from './ceremony-script-schema.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** A manual step that a script requires before a ceremony step. */
 type ScriptedManualStep = BaseCeremonyScript['people'][number];
 
-/** Returns the manual steps that are not in the record yet, because a session was interrupted. */
-export function findUnrecordedManualSteps(
+/**
+ * Returns the manual steps of ceremony step `step` that an earlier session did not record, or whose latest answers
+ * contain an objection that was not overruled.
+ */
+export function findUnfinishedManualSteps(
   manualSteps: readonly ScriptedManualStep[],
   lines: readonly RecordLine[],
+  step: string,
 ): readonly ScriptedManualStep[] {
-  return manualSteps.filter(({ say }) => !lines.some((line) => line.event === 'people' && line.say === say));
+  const performed = filterRecordLines(lines, 'people');
+  return manualSteps.filter(({ say, record }) => {
+    // Earlier releases recorded no step number for the manual steps of a skipped step.
+    const latest = performed.findLast((line) => line.say === say && (line.step ?? step) === step);
+    if (latest === undefined) return true;
+    const end = performed.find(({ seq }) => seq > latest.seq)?.seq ?? Infinity;
+    const overruled = filterRecordLines(lines, 'exception').filter(
+      ({ seq, expected, decision }) =>
+        seq > latest.seq && seq < end && expected === EXPECTED_ANSWER && decision.startsWith(OVERRULED_PREFIX),
+    );
+    return overruled.length < listObjections(record, latest.fields).length;
+  });
 }
 
 /** Prompts the participants for a manual step, and records it with their answers. */
@@ -44,11 +59,15 @@ export async function runScriptedManualSteps(
 ): Promise<void> {
   for (const { say, record } of manualSteps) {
     const fields = await performManualStep(run, say, { fields: record });
-    for (const field of record.filter(isPromptForObjections)) {
-      const objection = (fields[field] ?? '').trim();
-      if (!NO_OBJECTION.test(objection)) await resolveObjection(run, script, objection);
-    }
+    for (const objection of listObjections(record, fields)) await resolveObjection(run, script, objection);
   }
+}
+
+function listObjections(fields: readonly string[], answers: Readonly<Record<string, string>>): readonly string[] {
+  return fields
+    .filter(isPromptForObjections)
+    .map((field) => (answers[field] ?? '').trim())
+    .filter((answer) => !NO_OBJECTION.test(answer));
 }
 
 /** Reports whether a prompt's field asks for objections. */
@@ -59,6 +78,7 @@ const NO_OBJECTION =
   /^(?:[\s\p{P}]*|(?:no|none|nobody|nothing|nil|no one|n\/?a|0|without)(?: (?:objections?|objects|objected))?)[.!]?$/iu;
 
 const EXPECTED_ANSWER = 'no objection';
+const OVERRULED_PREFIX = 'overruled: ';
 const MAX_DECISION_CHARS = 390;
 
 /**
@@ -76,7 +96,7 @@ async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript
     });
     const [reason = '', decider = ''] = [fields[REASON_FIELD]?.trim(), fields[DECIDER_FIELD]?.trim()];
     if (reason !== '') {
-      const decision = `overruled: ${reason}`.slice(0, MAX_DECISION_CHARS);
+      const decision = `${OVERRULED_PREFIX}${reason}`.slice(0, MAX_DECISION_CHARS);
       await run.record({
         event: 'exception',
         expected: EXPECTED_ANSWER,

@@ -78,3 +78,35 @@ describe('an answer to a prompt for objections', () => {
     expect(ran).toEqual(['first', 'second', 'last']);
   });
 });
+
+describe('a resumed ceremony whose step is already done', () => {
+  it.each([
+    ['stopped the ceremony', ['the room is open', '']],
+    ['was interrupted before the decision', ['the room is open']],
+  ])('asks again after an objection that %s', async (_, answers) => {
+    const { session, ran } = await createCeremony();
+    await expect(session(...answers)).rejects.toMatchObject({ code: 'cancelled' });
+    await expect(session('the room is open', '')).rejects.toThrow("stopped by a participant's objection");
+    expect(ran).toEqual(['first']);
+    await session('the room is open', 'overrule', 'it is locked now', 'Erin');
+    expect(ran).toEqual(['first', 'last']);
+  });
+
+  it.each([
+    ['withdrawn', ['none']],
+    ['overruled', ['the room is open', 'overrule', 'it is locked now', 'Erin']],
+  ])('does not ask again after the objection was %s', async (_, answers) => {
+    const { session, ran } = await createCeremony(['second', 'last']);
+    await expect(session('the room is open', '')).rejects.toMatchObject({ code: 'cancelled' });
+    await expect(session(...answers)).rejects.toThrow(PromptCancelledError);
+    await session('none');
+    expect(ran).toEqual(['first', 'last']);
+  });
+
+  it('does not count the answer to the same question before another step', async () => {
+    const { session, ran } = await createCeremony(['first', 'second']);
+    await expect(session('none')).rejects.toThrow(PromptCancelledError);
+    await expect(session('the room is open', '')).rejects.toThrow("stopped by a participant's objection");
+    expect(ran).toEqual(['first']);
+  });
+});
