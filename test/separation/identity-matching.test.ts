@@ -83,6 +83,32 @@ describe('somebody who has not logged in yet', () => {
   });
 });
 
+describe('an entity that gets a share from the templated policy of a Kubernetes role', () => {
+  it.each([
+    ['its name', ['node-1'], ['mpc-us'], undefined, true],
+    ['a glob of its name', ['node-*'], ['mpc-us'], undefined, true],
+    ['a glob of its namespace', ['node-1'], ['*-us'], undefined, true],
+    ['a namespace selector', ['node-1'], ['other'], ['{"matchLabels":{"team":"mpc"}}'], true],
+    ['a glob of other names', ['web-*'], ['mpc-us'], undefined, false],
+    ['a glob of other namespaces', ['node-1'], ['*-eu'], undefined, false],
+  ])('bound to %s', (_, names, namespaces, selector, expected) => {
+    const { who, doubts } = proved(({ eu, us }) => {
+      eu.person('bob', ['reader']);
+      us.policy('named', rule('mpc/data/{{identity.entity.metadata.wallet}}/envelopes', 'read'));
+      const bound = {
+        bound_service_account_names: names,
+        bound_service_account_namespaces: namespaces,
+        ...omitUndefined({ bound_service_account_namespace_selector: selector }),
+      };
+      us.role('kubernetes', 'nodes', ['named'], { bound });
+      us.entity('kubernetes', 'uid-1', '', { name: 'bob', metadata: { wallet: 'gold' } });
+      const alias = us.namespace('').entities[0]!.aliases[0]!;
+      alias.metadata = { service_account_name: 'node-1', service_account_namespace: 'mpc-us' };
+    });
+    expect([who, doubts]).toEqual([expected ? [expect.stringContaining('bob')] : [], []]);
+  });
+});
+
 describe('one person by two ways to log in', () => {
   it.each([
     ['alice', 'alice', true],

@@ -175,7 +175,9 @@ function canUseRole({ aliases }: ExportedEntity, role: NamespacedRole): boolean 
       case 'kubernetes':
         return (
           isValueAllowed(bound['bound_service_account_names'], alias.metadata['service_account_name']) &&
-          isValueAllowed(bound['bound_service_account_namespaces'], alias.metadata['service_account_namespace'])
+          // A selector admits namespaces that are not listed.
+          (bound['bound_service_account_namespace_selector'] !== undefined ||
+            isValueAllowed(bound['bound_service_account_namespaces'], alias.metadata['service_account_namespace']))
         );
       default:
         return true;
@@ -188,7 +190,7 @@ function equalsIgnoringCase(a: string, b: string): boolean {
 }
 
 function isValueAllowed(allowed: readonly string[] | undefined, value: string | undefined): boolean {
-  return allowed === undefined || value === undefined || allowed.includes('*') || allowed.includes(value);
+  return allowed === undefined || value === undefined || allowed.some((glob) => globCovers(glob, value));
 }
 
 /**
