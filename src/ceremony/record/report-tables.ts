@@ -55,7 +55,10 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const invalidFolders = new Set(
     listIssuedShareSets(lines).flatMap(({ folder, state }) => (state === 'void' ? [folder] : [])),
   );
-  const unproved = issued.filter((line) => line.who !== undefined && !proved.some(({ who }) => who === line.who));
+  // A proof that precedes a share belongs to a set that a restarted rotation discarded.
+  const unproved = issued.filter(
+    (line) => line.who !== undefined && !proved.some(({ who, seq }) => who === line.who && seq > line.seq),
+  );
   const rows = [
     ...proved.map((line) => {
       const folder = findShareFolderAtSeq(lines, line.seq) ?? '';

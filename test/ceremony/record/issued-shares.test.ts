@@ -60,6 +60,12 @@ describe('the shares that a ceremony issued', () => {
     ]);
   });
 
+  it('are not verified by a proof for a discarded set', async () => {
+    const restarted = [issue(1), prove(1), live('old'), issue(2)];
+    expect(renderCeremonyReport(await linesOf(...restarted)).match(/decryption not verified/g)).toHaveLength(1);
+    expect(renderCeremonyReport(await linesOf(...restarted, prove(2)))).not.toContain('decryption not verified');
+  });
+
   it('are told apart by CHECK.txt and the report', async () => {
     const lines = await linesOf(issue(1), prove(1), issue(2), prove(2), live('new'), closed());
     expect(renderVerifyInstructions(lines)).toMatch(/issued-1\/ is void.*\n.*issued-2\/ has the valid shares/);
