@@ -248,7 +248,7 @@ async function runPreflightAndSteps(
         step: number,
         id: step.id,
         title: step.title,
-        reason: 'the servers report that this step is already done',
+        reason: 'this step is already done',
       });
       continue;
     }

@@ -4,6 +4,7 @@ import type { CeremonyStep } from '../../../src/ceremony/engine/ceremony-kind.ts
 import { type CeremonyEnvironment, resumeCeremony, startCeremony } from '../../../src/ceremony/engine/engine.ts';
 import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
 import type { ManualStep } from '../../../src/ceremony/people/participant-prompts.ts';
+import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../../src/cli/connect-cluster.ts';
 import { PromptCancelledError } from '../../../src/core/errors.ts';
 import { temporary } from '../record/samples.ts';
@@ -62,7 +63,7 @@ async function createCeremony(askBefore: readonly string[] = ['second']) {
       : resumeCeremony(loaded, environment, folder));
     expect(answers).toEqual([]);
   };
-  return { session, ran };
+  return { session, ran, readLines: async () => (await readValidRecord(join(folder ?? '', 'record.jsonl'))).lines };
 }
 
 describe('an answer to a prompt for objections', () => {
@@ -101,6 +102,15 @@ describe('a resumed ceremony whose step is already done', () => {
     await expect(session(...answers)).rejects.toThrow(PromptCancelledError);
     await session('none');
     expect(ran).toEqual(['first', 'last']);
+  });
+
+  it('does not claim that the servers were asked', async () => {
+    const { session, readLines } = await createCeremony();
+    await expect(session()).rejects.toThrow(PromptCancelledError);
+    await session('none');
+    expect((await readLines()).find(({ event }) => event === 'step.skipped')).toMatchObject({
+      reason: 'this step is already done',
+    });
   });
 
   it('does not count the answer to the same question before another step', async () => {
