@@ -67,6 +67,26 @@ export const isSecretArgument = (word: string): boolean =>
   (isTokenLike(word) && (VAULT_TOKEN.test(word) || TOKEN.test(word))) ||
   (word.length <= BASE64_SHARE_LENGTH && !LEASE.test(word) && pathContainsSecret(word));
 
+/** A path segment in lower case, upper case or camel case: `k8s`, `TLS`, `clientID`. */
+const NAME_SEGMENT = /^[a-z0-9]*(?:[A-Z][a-z]{2,}[0-9]*)*[A-Z0-9]*$/;
+
+/**
+ * Replaces base64 shares that consist of whole path segments. A share may contain slashes, so its start can be
+ * ambiguous: everything from the first match in a path to the last is replaced.
+ */
+export function replaceBase64Shares(text: string, replacement: string): string {
+  return text.replaceAll(LONG_WORD, (word) => {
+    const starts = [...iterateShareCandidates(word)]
+      .filter(({ text: candidate, isWhole, isNames }) => isWhole && !isNames && looksRandom(candidate))
+      .filter(({ text: candidate }) => !LEASE.test(`/${candidate}`))
+      .filter(({ text: candidate }) => !candidate.split('/').every((segment) => NAME_SEGMENT.test(segment)))
+      .map(({ start }) => start);
+    if (starts.length === 0) return word;
+    const end = Math.max(...starts) + BASE64_SHARE_LENGTH;
+    return `${word.slice(0, Math.min(...starts))}${replacement}${word.slice(end)}`;
+  });
+}
+
 /** Patterns that can only be file content, even after it has been resolved as a path. */
 const FILE_CONTENT_PATTERNS: readonly (readonly [shape: RegExp, name: string])[] = [
   [/-----BEGIN [A-Z0-9 ]*PRIVATE KEY/, 'a private key'],
@@ -101,6 +121,7 @@ function looksRandom(word: string): boolean {
 /** A substring with the length of a base64 share. */
 interface ShareCandidate {
   readonly text: string;
+  readonly start: number;
   /** Whether it starts and ends at path segment boundaries. */
   readonly isWhole: boolean;
   /** Whether it consists mostly of word-like runs. */
@@ -108,13 +129,17 @@ interface ShareCandidate {
 }
 
 function someShareCandidate(word: string, predicate: (candidate: ShareCandidate) => boolean): boolean {
+  for (const candidate of iterateShareCandidates(word)) if (predicate(candidate)) return true;
+  return false;
+}
+
+function* iterateShareCandidates(word: string): Generator<ShareCandidate> {
   // Mask the word-like runs with NUL, which cannot occur in `word`.
   const words = word.replaceAll(WORDS, (one) => '\0'.repeat(one.length));
   for (let start = 0; start + BASE64_SHARE_LENGTH <= word.length; start += 1) {
     const end = start + BASE64_SHARE_LENGTH;
     const isNames = words.slice(start, end).split('\0').length > MAX_CHARACTERS_IN_WORDS;
     const isWhole = !/[^/]/.test(`${word[start - 1] ?? ''}${word[end] ?? ''}`);
-    if (predicate({ text: word.slice(start, end), isWhole, isNames })) return true;
+    yield { text: word.slice(start, end), start, isWhole, isNames };
   }
-  return false;
 }
