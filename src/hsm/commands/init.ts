@@ -2,6 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
+import { isUninitialisedTokenError } from '../pkcs11/errors.ts';
 import type { OutOfProcessPkcs11Library } from '../pkcs11/isolated-library.ts';
 import type { HsmToken, HsmTokenSelector } from '../pkcs11/token.ts';
 import {
@@ -128,9 +129,9 @@ interface InitRequest {
  * Selects the HSM token to initialise, by default the first uninitialised one. Changes nothing.
  * @returns the token, and a description of the objects visible without login, which excludes private ones.
  * @throws QuorateError `hsm-token-in-use` if it is initialised and `erase` is not set, or another token has the label;
- * `hsm-token-missing`, `hsm-token-ambiguous`.
+ * `hsm-token-missing`, `hsm-token-ambiguous`, and as `toPkcs11Error` if its objects cannot be counted.
  */
-async function selectTokenToInitialise(
+export async function selectTokenToInitialise(
   library: OutOfProcessPkcs11Library,
   selector: HsmTokenSelector,
   { label, erase }: InitRequest,
@@ -152,7 +153,13 @@ async function selectTokenToInitialise(
   }
   if (!token.flags.initialised) {
     // Some HSM tokens report being uninitialised while in use.
-    const objectCount = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
+    const objectCount = await library
+      .withSession(token, {}, (session) => session.countObjects())
+      .catch((error: unknown) => {
+        // After any other error, the token's contents are unknown.
+        if (isUninitialisedTokenError(error)) return 0;
+        throw error;
+      });
     if (objectCount === 0) return { token, objects: 'nothing' };
     throw new QuorateError(
       'hsm-token-in-use',

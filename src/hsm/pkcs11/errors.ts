@@ -7,12 +7,13 @@ interface Pkcs11ReturnValue {
   readonly name: string;
 }
 
-/** PKCS#11 3.0 and 3.1 values that pkcs11js 2.1.7 calls CKR_VENDOR_DEFINED. */
+/** PKCS#11 3.0 to 3.2 values that pkcs11js 2.1.7 calls CKR_VENDOR_DEFINED. */
 const PKCS11_V3_RETURN_VALUES: Readonly<Record<number, string>> = {
   0x1b: 'CKR_ACTION_PROHIBITED',
   0x35: 'CKR_AEAD_DECRYPT_FAILED',
   0x201: 'CKR_TOKEN_RESOURCE_EXCEEDED',
   0x202: 'CKR_OPERATION_CANCEL_FAILED',
+  0x208: 'CKR_TOKEN_NOT_INITIALIZED',
 };
 
 /**
@@ -194,6 +195,16 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
     hint: "Try again. If it still fails, see the vendor's log.",
   });
 }
+
+/**
+ * Reports whether a token refused a session because it is not initialised. Matches the message, because the error code
+ * is the same for a removed token, and the CKR value does not otherwise leave the library's process.
+ */
+export const isUninitialisedTokenError = (error: unknown): boolean =>
+  error instanceof QuorateError &&
+  /\(CKR_(?:TOKEN_NOT_RECOGNIZED|TOKEN_NOT_INITIALIZED|USER_PIN_NOT_INITIALIZED) from C_OpenSession\)/.test(
+    error.message,
+  );
 
 function explainsLoginFailure(code: ErrorCode | undefined): boolean {
   return code !== undefined && (code.startsWith('pin-') || UNAVAILABLE_CODES.has(code));
