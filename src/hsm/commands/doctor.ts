@@ -28,6 +28,8 @@ import { renderFindings } from '../../cli/render-findings.ts';
 import { loadServerConfig, createHsmConnectionContext, buildServerEnvironment } from './load-server-config.ts';
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
+/** The code of the warning that the server's storage cannot be read. */
+const STORAGE_CHECK = 'storage';
 
 /** The time that a library may take to start, the same as in the plugin. */
 const OPEN_TIMEOUT_MS = 10_000;
@@ -98,6 +100,7 @@ export const command = defineCommand({
     const tolerated = new Set<Finding>();
     const isAlternative = found.filter(({ seal }) => !seal.disabled).length > 1;
     let workingSeals = 0;
+    let testedSeals = 0;
     for (const seal of found) {
       // Try a wrong PIN only once: another seal may use the same HSM token.
       if (hasErrorFinding(findings) && !(isAlternative && !hasErrorFinding(checked) && !findings.some(isPinFinding))) {
@@ -112,8 +115,10 @@ export const command = defineCommand({
       ];
       findings.push(...newFindings);
       for (const one of result.spared) tolerated.add(one);
-      if (!hasErrorFinding(newFindings.filter((one) => !tolerated.has(one)))) workingSeals += 1;
-      else if (isAlternative) for (const one of newFindings) tolerated.add(one);
+      if (!hasErrorFinding(newFindings.filter((one) => !tolerated.has(one)))) {
+        workingSeals += 1;
+        if (result.isTested) testedSeals += 1;
+      } else if (isAlternative) for (const one of newFindings) tolerated.add(one);
     }
     // No seal works, so no error can be tolerated.
     if (isAlternative && workingSeals === 0) tolerated.clear();
@@ -121,20 +126,37 @@ export const command = defineCommand({
     const migrates =
       findings.some(({ code }) => code === SEAL_MIGRATION_FINDING_CODE) ||
       (found.length > 0 && found.every(({ seal }) => seal.disabled));
-    const opens = !migrates && !hasErrorFinding(findings.filter((one) => !tolerated.has(one)));
+    const fails = hasErrorFinding(findings.filter((one) => !tolerated.has(one)));
+    const isTested =
+      testedSeals > 0 &&
+      (isAlternative || testedSeals === found.length) &&
+      !findings.some(({ code }) => code === STORAGE_CHECK);
+    // The absence of errors proves nothing about a check that did not run.
+    const opens = migrates || fails ? false : isTested ? true : null;
     const { paint } = context.output;
+    const renderVerdict = (): string => {
+      if (hasErrorFinding(findings) && opens === false)
+        return paint.bad('The server would fail to start or to unseal.');
+      if (found.length === 0) return 'This server does not use an HSM.';
+      if (migrates) {
+        return paint.warn(
+          `${isTested ? 'The HSM is ready. ' : ''}After a restart, the server stays sealed until its seal is migrated.`,
+        );
+      }
+      if (opens === null)
+        return paint.warn('It is unknown whether the server can unseal: the seal was not fully tested.');
+      if (hasErrorFinding(findings))
+        return paint.warn('The server can still unseal with its other HSM tokens. Fix this before another one fails.');
+      return paint.good(
+        hasPassed(findings, STORED_KEYS_CHECK.code)
+          ? 'The server can unseal with this configuration.'
+          : "The seal encrypts and decrypts. The server's stored keys were not tested.",
+      );
+    };
     context.output.result({ findings: findings.map(toFindingJson), opens }, () => [
       ...renderFindings(findings, paint),
       '',
-      !hasErrorFinding(findings)
-        ? found.length === 0
-          ? 'This server does not use an HSM.'
-          : migrates
-            ? paint.warn('The HSM is ready. After a restart, the server stays sealed until its seal is migrated.')
-            : paint.good('The server can unseal with this configuration.')
-        : opens
-          ? paint.warn('The server can still unseal with its other HSM tokens. Fix this before another one fails.')
-          : paint.bad('The server would fail to start or to unseal.'),
+      renderVerdict(),
     ]);
     return hasErrorFinding(findings) ? EXIT.unverified : EXIT.done;
   },
@@ -172,7 +194,7 @@ async function readStoredSealOrWarn(
     rethrowUnlessQuorateError(error);
     findings.push(
       warningFinding(
-        'storage',
+        STORAGE_CHECK,
         `cannot check whether the seal decrypts the server's stored keys: ${error.message}`,
         error.hint,
       ),
@@ -184,14 +206,15 @@ async function readStoredSealOrWarn(
 /**
  * Checks a seal's HSM tokens and plugin, as the server would use them.
  * @param earlierChecksPassed whether earlier checks found no error.
- * @returns the findings, and in `spared` those about HSM tokens that the seal can decrypt without.
+ * @returns the findings, in `spared` those about HSM tokens that the seal can decrypt without, and in `isTested`
+ * whether no test of its plugin or key had to be skipped.
  */
 async function checkSeal(
   hsmSeal: ConfiguredHsmSeal,
   settings: SealSettings,
   { context, server, known, folder, user, as, stored }: DoctorContext,
   earlierChecksPassed: boolean,
-): Promise<{ readonly findings: readonly Finding[]; readonly spared: readonly Finding[] }> {
+): Promise<{ readonly findings: readonly Finding[]; readonly spared: readonly Finding[]; readonly isTested: boolean }> {
   const { seal, plugin } = hsmSeal;
   const env = buildPluginEnvironment(plugin, known);
   const { open } = createHsmConnectionContext(context, env, as);
@@ -205,7 +228,7 @@ async function checkSeal(
   const isQuorateKms = seal.type === QUORATE_KMS_SEAL_TYPE;
   const findings: Finding[] = isQuorateKms ? [...checkEnvironmentOverrides(seal, readSealEnvironment(env))] : [];
   const builtIn = isQuorateKms ? undefined : readBuiltInSealFeatures(seal, server);
-  if (settings.tokens.length === 0 && plugin?.command === undefined) {
+  if (plugin !== undefined && plugin.command === undefined) {
     findings.push(warningFinding('plugin', `the plugin of seal "${seal.type}" was not tested: it is in an OCI image`));
   }
   const failedTokens: (readonly Finding[])[] = [];
@@ -218,12 +241,15 @@ async function checkSeal(
   }
   const spared = settings.tokens.length - failedTokens.length >= settings.threshold ? failedTokens.flat() : [];
   findings.push(...(await checkPluginFile(hsmSeal, folder, user)));
-  if (folder === undefined) return { findings, spared };
+  let isTested =
+    plugin === undefined ? builtIn?.untried === undefined && hasPassed(findings, 'key') : plugin.command !== undefined;
+  if (folder === undefined) return { findings, spared, isTested };
   // Check these before the test starts another plugin process.
   if (plugin?.command !== undefined) findings.push(...checkRunningPlugins(join(folder, plugin.command)));
   const canUnseal = !hasErrorFinding(findings.filter((one) => !spared.includes(one)));
   if (earlierChecksPassed && canUnseal && findings.some(isPinFinding)) {
     // The plugin would try the wrong PIN a second time.
+    isTested = false;
     findings.push(
       warningFinding(
         STORED_KEYS_CHECK,
@@ -239,7 +265,7 @@ async function checkSeal(
       )),
     );
   }
-  return { findings, spared };
+  return { findings, spared, isTested };
 }
 
 /** Reports on a server with a Shamir seal. There is nothing to check, provided that the configuration is complete. */
@@ -257,6 +283,9 @@ function reportShamirSeal({ output }: CommandContext, { hasStorage }: ServerConf
   ]);
   return EXIT.done;
 }
+
+const hasPassed = (findings: readonly Finding[], check: string): boolean =>
+  findings.some(({ code, severity }) => code === check && severity === 'ok');
 
 /** Reports whether an HSM token may have counted a failed PIN attempt. */
 const isPinFinding = ({ error }: Finding): boolean => error?.startsWith('pin-') === true;

@@ -174,6 +174,7 @@ it("looks for both keys of Vault's own seal", async () => {
   const good = await vault('mac');
   expect([good.status, good.stdout]).toEqual([0, expect.stringMatching(/key "mac": .* for the HMAC/) as unknown]);
   expect(good.stdout).not.toContain('pin_file');
+  expect(good.stdout).toContain('It is unknown whether the server can unseal');
   const none = await vault('none');
   expect([none.status, none.stdout]).toEqual([
     5,
@@ -216,6 +217,30 @@ it("tries another maker's plugin, whose settings it does not know", async () => 
     0,
     ['plugin: the plugin of seal "acme" was not tested: it is in an OCI image'],
   ]);
+});
+
+it.each<[string, number, (text: string) => string]>([
+  [
+    'a third-party plugin in an image',
+    0,
+    (text) => text.replaceAll('"quorate-kms" {', '"acme" {').replace(/command +=.*/, 'image = "acme/kms"'),
+  ],
+  ["quorate's plugin in an image", 0, (text) => text.replace(/command +=.*/, 'image = "acme/kms"')],
+  ['unreadable storage', 0, (text) => `storage "raft" {\n  path = "${folder}/corrupt"\n}\n${text}`],
+  ['a wrong PIN for one token', 5, (text) => text.replace(/(token2_pin_file.*)user\.pin/, '$1wrong.pin')],
+])('gives no verdict on unsealing with %s', async (_name, expectedStatus, change) => {
+  await mkdir(join(folder, 'corrupt'), { recursive: true });
+  await writeFile(join(folder, 'corrupt', 'vault.db'), 'not a database');
+  await writeFile(join(folder, 'now.hcl'), change(await readFile(join(folder, 'both.hcl'), 'utf8')));
+  const { status, stdout } = await run('doctor', 'now.hcl', '--format', 'json');
+  expect([status, JSON.parse(stdout)]).toMatchObject([expectedStatus, { opens: null }]);
+  expect((await run('doctor', 'now.hcl')).stdout).toMatch(/\nIt is unknown whether the server can unseal: .*\n$/);
+});
+
+it('gives no verdict on a seal without an HSM, or on stored keys that it has not decrypted', async () => {
+  await writeFile(join(folder, 'now.hcl'), 'seal "transit" {}\n');
+  expect(JSON.parse((await run('doctor', 'now.hcl', '--format', 'json')).stdout)).toMatchObject({ opens: null });
+  expect((await run('doctor', 'both.hcl')).stdout).toContain("The server's stored keys were not tested.");
 });
 
 it('tries a wrong PIN once, and starts no plugin with it', async () => {
