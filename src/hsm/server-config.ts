@@ -202,13 +202,32 @@ export function getHsmVariableName(
   return `${getHsmVariablePrefix(server)}${key.toUpperCase()}${name === undefined ? '' : `_${name}`}`;
 }
 
-/** Applies the server's environment variables to the `pkcs11` seals, overriding their stanzas. */
+/**
+ * Applies `BAO_SEAL_TYPE` or `VAULT_SEAL_TYPE`, which replaces the type of the active seal, or adds a seal if none is
+ * active (OpenBao 2.7.2).
+ */
+export function applySealTypeVariable(
+  { seals }: ServerConfig,
+  server: ServerVariant,
+  serverEnv: Readonly<Record<string, string | undefined>>,
+): readonly ParsedSealStanza[] {
+  const name = server !== 'vault' && serverEnv['BAO_SEAL_TYPE'] !== undefined ? 'BAO_SEAL_TYPE' : 'VAULT_SEAL_TYPE';
+  const type = serverEnv[name] ?? '';
+  if (type === '') return seals;
+  if (seals.every(({ disabled }) => disabled))
+    return [...seals, { type, settings: new Map(), nested: [], twice: [], disabled: false, place: name }];
+  return seals.map((seal) =>
+    seal.disabled || seal.type === type ? seal : { ...seal, type, place: `${seal.place}, type from ${name}` },
+  );
+}
+
+/** Applies the server's environment variables to the seal type and to the `pkcs11` seals, overriding the stanzas. */
 export function applySealEnvironment(
   config: ServerConfig,
   server: ServerVariant,
   serverEnv: Readonly<Record<string, string | undefined>>,
 ): ServerConfig {
-  const seals = config.seals.map((seal): ParsedSealStanza => {
+  const seals = applySealTypeVariable(config, server, serverEnv).map((seal): ParsedSealStanza => {
     if (seal.type !== 'pkcs11') return seal;
     const env = buildPluginEnvironment(
       config.plugins.findLast(({ name }) => name === seal.type),

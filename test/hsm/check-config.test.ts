@@ -308,3 +308,27 @@ describe('the check of a configuration', () => {
     expect(findings[0]?.fix).not.toContain('pin_file');
   });
 });
+
+describe('a seal type in the environment', () => {
+  const HSM = { BAO_HSM_LIB: '/x.so', BAO_HSM_TOKEN_LABEL: 't', BAO_HSM_KEY_LABEL: 'k', BAO_HSM_PIN: '1234' };
+  const listTypes = (text: string, server: ServerVariant, env: Readonly<Record<string, string>>): string[] =>
+    checkSealConfig(config(text), server, env).found.map(({ seal }) => seal.type);
+
+  it('configures a seal without a stanza', () => {
+    const env = { ...HSM, BAO_SEAL_TYPE: 'pkcs11' };
+    expect(faults('', 'openbao-2.6', env)).toEqual([]);
+    expect(listTypes('', 'openbao-2.6', env)).toEqual(['pkcs11']);
+    expect(faults('', 'openbao-2.6', { BAO_SEAL_TYPE: 'pkcs11' })).toContain('fault: lib is missing (BAO_SEAL_TYPE)');
+  });
+
+  it.each<[string, ServerVariant, Record<string, string>, string[]]>([
+    ['seal "transit" {}', 'openbao', { BAO_SEAL_TYPE: 'pkcs11' }, ['pkcs11']],
+    ['seal "old" { disabled = true }', 'openbao', { BAO_SEAL_TYPE: 'pkcs11' }, ['pkcs11', 'old']],
+    ['', 'openbao', { VAULT_SEAL_TYPE: 'pkcs11' }, ['pkcs11']],
+    ['', 'openbao', { BAO_SEAL_TYPE: '', VAULT_SEAL_TYPE: 'pkcs11' }, []],
+    ['', 'vault', { VAULT_SEAL_TYPE: 'pkcs11' }, ['pkcs11']],
+    ['', 'vault', { BAO_SEAL_TYPE: 'pkcs11' }, []],
+  ])('applies to %j on %s with %j as in the server', (text, server, env, expected) => {
+    expect(listTypes(text, server, env)).toEqual(expected);
+  });
+});

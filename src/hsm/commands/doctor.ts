@@ -19,7 +19,12 @@ import {
   warningFinding,
   toFindingJson,
 } from '../../core/diagnostic-finding.ts';
-import { buildPluginEnvironment, type ServerConfig, readBuiltInSealFeatures } from '../server-config.ts';
+import {
+  applySealTypeVariable,
+  buildPluginEnvironment,
+  type ServerConfig,
+  readBuiltInSealFeatures,
+} from '../server-config.ts';
 import { type ServerVariant, SERVER_VARIANTS } from '../seal-stanza.ts';
 import { readSealDataFromStorage, type StoredSealData } from '../read-stored-seal-data.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
@@ -61,8 +66,7 @@ export const command = defineCommand({
     const known = buildServerEnvironment(context, values.credentials);
     const config = await loadServerConfig(context, path);
     // A seal can be configured by environment variables alone.
-    const sealType = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
-    if (sealType === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
+    if (applySealTypeVariable(config, server, known).every(({ type }) => type === 'shamir'))
       return reportShamirSeal(context, config, path);
     const { findings: checked, found } = checkSealConfig(config, server, known);
     // The following checks block while an HSM is unresponsive.

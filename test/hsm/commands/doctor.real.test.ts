@@ -182,6 +182,15 @@ it("looks for both keys of Vault's own seal", async () => {
   ]);
 });
 
+it('tests a seal that only environment variables configure', async () => {
+  await writeFile(join(folder, 'now.hcl'), 'storage "inmem" {}\n');
+  const token = { BAO_HSM_LIB: SOFTHSM_MODULE, BAO_HSM_TOKEN_LABEL: 'one', BAO_HSM_PIN: '1234' };
+  const env = { ...hsm.env, ...token, BAO_SEAL_TYPE: 'pkcs11', BAO_HSM_KEY_LABEL: 'seal' };
+  const args = ['hsm', 'doctor', 'now.hcl', '--server', 'openbao-2.6', '--format', 'json'];
+  const { status, stdout } = await quorate(args, { cwd: folder, env });
+  expect([status, JSON.parse(stdout)]).toMatchObject([0, { opens: true }]);
+});
+
 it('has nothing against a server that people unseal', async () => {
   await writeFile(join(folder, 'now.hcl'), 'storage "raft" {\n  path = "/data"\n}\n');
   const { status, stdout } = await run('doctor', 'now.hcl');
