@@ -7,7 +7,7 @@ import {
   createNamedCheckId,
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
+import { type DatabaseAddress, type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
   type DatabaseDoctorCheckContext,
@@ -197,7 +197,8 @@ export async function checkRevocationOfTableOwner(
     return;
   }
   const quote = createIdentifierQuoter('postgresql');
-  const table = `${quote(schema)}.${quote(generateTestObjectName())}`;
+  const tableName = generateTestObjectName();
+  const table = `${quote(schema)}.${quote(tableName)}`;
   // RESET ROLE would return to the group, if the creation statements made that the user's default role.
   await session.query('SET ROLE NONE');
   try {
@@ -228,12 +229,14 @@ export async function checkRevocationOfTableOwner(
     await drop(credential, 'as itself').catch(() => findings.push(undroppedTestObjectWarning('table', table)));
     return;
   }
-  findings.push(okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
   // Another credential of the role is a member of the table's new owner, so it can drop the table.
   const secondCredential = await issueDatabaseCredential(request.caller, request.mount, request.role, {
     signal: request.signal,
   });
   try {
+    const owner = await readTableOwner(request, target, secondCredential, [schema, tableName]);
+    findings.push(evaluateTableOwner(owner, credential.username));
+    if (owner === null) return;
     await drop(secondCredential, 'as it logs in').catch(() =>
       findings.push(undroppedTestObjectWarning('table', table)),
     );
@@ -241,6 +244,45 @@ export async function checkRevocationOfTableOwner(
     secondCredential.password.wipe();
     await revokeDatabaseLease(request.caller, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
+}
+
+/** Returns a table's owner, null if the table does not exist, or undefined if the query fails. */
+async function readTableOwner(
+  { databases }: DatabaseDoctorRequest,
+  target: DatabaseAddress,
+  { username, password }: DatabaseCredential,
+  schemaAndTable: readonly [string, string],
+): Promise<string | null | undefined> {
+  try {
+    const session = await databases.open(target, username, password);
+    try {
+      const [row] = await session.query(
+        'SELECT tableowner FROM pg_tables WHERE schemaname = $1 AND tablename = $2',
+        schemaAndTable,
+      );
+      return row === undefined ? null : String(row['tableowner']);
+    } finally {
+      await session.close();
+    }
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    return undefined;
+  }
+}
+
+/** Evaluates the test table's owner after the revocation, which also succeeds if DROP OWNED deletes the table. */
+function evaluateTableOwner(owner: string | null | undefined, revokedUser: string): Finding {
+  if (owner === null)
+    return errorFinding('revocation', 'revoking a user deletes the tables that it owns', TABLE_OWNER_FIX);
+  if (owner === undefined)
+    return warningFinding('revocation', "could not check whether a revoked user's table is reassigned", 'Try again.');
+  if (owner === revokedUser)
+    return warningFinding(
+      'revocation',
+      'a revoked user stays in the database and still owns its tables',
+      TABLE_OWNER_FIX,
+    );
+  return okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned');
 }
 
 const TABLE_OWNER_PROBLEM =

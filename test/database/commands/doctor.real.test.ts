@@ -102,6 +102,34 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
       expect(await users()).toEqual([]);
     });
 
+    it.each([
+      ['deletes', 'DROP OWNED BY "{{name}}"; DROP ROLE "{{name}}";', 'fault', 'deletes the tables'],
+      [
+        'reassigns',
+        'REASSIGN OWNED BY "{{name}}" TO app_owner; DROP OWNED BY "{{name}}"; DROP ROLE "{{name}}";',
+        'ok',
+        'the table is reassigned',
+      ],
+    ])("reports that revocation %s the user's table", async (name, statements, level, text) => {
+      await role(name, {
+        creation_statements: [
+          `CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}' IN ROLE "app_owner";`,
+          'GRANT "{{name}}" TO CURRENT_USER;',
+        ],
+        revocation_statements: [
+          `DO $$ BEGIN IF EXISTS (SELECT FROM pg_roles WHERE rolname = '{{name}}') THEN ${statements} END IF; END $$;`,
+        ],
+        default_ttl: 60,
+        max_ttl: 60,
+      });
+      const { bad, findings } = await doctor(name, '--expect', 'migration');
+      expect(findings.filter(({ code }) => code === 'revocation')).toMatchObject([
+        { level, text: expect.stringContaining(text) as string },
+      ]);
+      expect(bad).not.toContain('warning probe');
+      expect(await users()).toEqual([]);
+    });
+
     it('finds nothing wrong with a user that can make tables for its group alone', async () => {
       await role('through', {
         creation_statements: [
