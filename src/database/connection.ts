@@ -88,16 +88,38 @@ export function getEnableScramCommand({ mount, name, target, settings }: Databas
 }
 
 /**
- * Returns a role of the connection: the first allowed role without a wildcard, or else one that the server lists.
- * Returns undefined if none is visible.
+ * Reports whether a role issues its credentials through the connection, or undefined if that is unknown. The admin
+ * policy may not read roles, so the connection's allowed roles decide then, unless only a wildcard matches.
+ */
+export async function isRoleOfDatabaseConnection(
+  session: VaultSession,
+  { mount, name, allowedRoles }: DatabaseConnectionConfig,
+  role: string,
+  signal: AbortSignal,
+): Promise<boolean | undefined> {
+  const response = await session.request('GET', `${mount}/roles/${role}`, undefined, { signal });
+  if (response.status === 200) return getResponseData(response)['db_name'] === name;
+  if (allowedRoles.includes(role)) return true;
+  const mayMatch = (pattern: string): boolean => {
+    const parts = pattern.split('*');
+    return parts.length > 1 && role.startsWith(parts[0] ?? '') && role.endsWith(parts.at(-1) ?? '');
+  };
+  return allowedRoles.some(mayMatch) ? undefined : false;
+}
+
+/**
+ * Returns a role of the connection: the first allowed role without a wildcard that does not belong to another
+ * connection, or else one that the server lists. Returns undefined if none is visible.
  */
 export async function findRoleForDatabaseConnection(
   session: VaultSession,
-  { mount, name, allowedRoles }: DatabaseConnectionConfig,
+  connection: DatabaseConnectionConfig,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const explicitRole = allowedRoles.find((one) => !one.includes('*'));
-  if (explicitRole !== undefined) return explicitRole;
+  const { mount, name, allowedRoles } = connection;
+  for (const role of allowedRoles.filter((one) => !one.includes('*'))) {
+    if ((await isRoleOfDatabaseConnection(session, connection, role, signal)) === true) return role;
+  }
   for (const role of getListKeys(await session.request('LIST', `${mount}/roles`, undefined, { signal }))) {
     const response = await session.request('GET', `${mount}/roles/${role}`, undefined, { signal });
     if (getResponseData(response)['db_name'] === name) return role;

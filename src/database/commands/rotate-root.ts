@@ -11,6 +11,7 @@ import {
   type DatabaseConnectionConfig,
   findRoleForDatabaseConnection,
   getEnableScramCommand,
+  isRoleOfDatabaseConnection,
   readDatabaseConnection,
 } from '../connection.ts';
 import {
@@ -217,7 +218,21 @@ async function selectTestRole(
   { role }: Values,
   connection: DatabaseConnectionConfig,
 ): Promise<string> {
-  if (role !== undefined) return parseDatabaseRoleName(role);
+  if (role !== undefined) {
+    const name = parseDatabaseRoleName(role);
+    const isOwnRole = await isRoleOfDatabaseConnection(session, connection, name, context.signal);
+    if (isOwnRole === false) {
+      throw new QuorateError('usage', `${name} is not a role of the connection ${connection.name}`, {
+        hint: "Name one of the connection's roles with --role: other roles do not test its password.",
+      });
+    }
+    if (isOwnRole === undefined) {
+      context.output.warn(
+        `cannot read ${connection.mount}/roles/${name}: its credential tests the new password only if the role belongs to the connection ${connection.name}`,
+      );
+    }
+    return name;
+  }
   const defaultRole = await findRoleForDatabaseConnection(session, connection, context.signal);
   if (defaultRole !== undefined) return defaultRole;
   throw new QuorateError(

@@ -251,6 +251,36 @@ describe.each(['postgresql', 'mariadb'] as const)('db rotate-root on %s', (engin
       await begin();
     });
 
+    it('does not verify the password with a role of another connection', async () => {
+      await begin();
+      const { cluster, rootToken: token } = shared().live;
+      const ask = (method: string, path: string, body = {}) => callPeer(cluster, 0, method, path, { token, body });
+      await shared().database.sql("CREATE ROLE depot_admin LOGIN CREATEROLE PASSWORD 'd'");
+      await ask('POST', 'database/config/depot', {
+        plugin_name: 'postgresql-database-plugin',
+        connection_url: `postgres://{{username}}:{{password}}@127.0.0.1:${shared().proxy.port}/postgres?sslmode=disable`,
+        username: 'depot_admin',
+        password: 'd',
+        allowed_roles: ['depot'],
+      });
+      await ask('POST', 'database/roles/depot', {
+        db_name: 'depot',
+        creation_statements: [`CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}';`],
+        revocation_statements: ['DROP ROLE "{{name}}";'],
+      });
+      try {
+        // The admin policy may not read roles.
+        for (const env of [shared().root, await shared().withPolicies('quorate-db-database-app-admin')]) {
+          const ended = await rotate(['--yes', '--role', 'depot'], env);
+          expect(errorCode(ended), ended.stderr).toBe('usage');
+          expect(await opens()).toBe(true);
+        }
+      } finally {
+        await ask('DELETE', 'database/roles/depot');
+        await ask('DELETE', 'database/config/depot');
+      }
+    });
+
     it('finds out what became of it when its answer was lost', async () => {
       await begin();
       const wire = await startCuttingProxy(shared().live.cluster);
