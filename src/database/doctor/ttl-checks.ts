@@ -25,19 +25,19 @@ export interface RoleTtls {
 /** Checks that the role's TTLs suit a job of `jobLength` seconds. */
 export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: number | undefined): readonly Finding[] {
   const summary = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
-  if (defaultTtl === 0 || maxTtl === 0) {
-    return [
-      warningFinding(
-        'ttl',
-        "the role sets no TTLs, so the mount's TTLs apply (32 days by default)",
-        'Set ttl and max-ttl for the role in the setup file.',
-      ),
-    ];
-  }
-  if (jobLength === undefined)
-    return [okFinding('ttl', `${summary}; use --job-length to check whether that is enough for a job`)];
-  const jobDuration = formatDuration(jobLength);
   const findings: Finding[] = [];
+  if (defaultTtl === 0 || maxTtl === 0) {
+    const text =
+      defaultTtl === maxTtl
+        ? "the role sets no TTLs, so the mount's TTLs apply (32 days by default)"
+        : `the role sets no ${defaultTtl === 0 ? 'default' : 'maximum'} TTL, so the mount's applies (32 days by default)`;
+    findings.push(warningFinding('ttl', text, 'Set ttl and max-ttl for the role in the setup file.'));
+  }
+  if (jobLength === undefined) {
+    if (findings.length > 0) return findings;
+    return [okFinding('ttl', `${summary}; use --job-length to check whether that is enough for a job`)];
+  }
+  const jobDuration = formatDuration(jobLength);
   if (defaultTtl > jobLength) {
     findings.push(
       warningFinding(
@@ -47,7 +47,7 @@ export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: numbe
       ),
     );
   }
-  if (maxTtl < jobLength) {
+  if (maxTtl !== 0 && maxTtl < jobLength) {
     findings.push(
       errorFinding(
         'max-ttl',

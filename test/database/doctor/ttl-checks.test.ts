@@ -16,8 +16,19 @@ describe("a role's times", () => {
     [3600, 7200, 1200, ['warning ttl']],
     [900, 3600, 7200, ['fault max-ttl']],
     [0, 3600, 1200, ['warning ttl']],
+    [0, 300, 1200, ['warning ttl', 'fault max-ttl']],
+    [300, 0, 1200, ['warning ttl']],
+    [0, 0, undefined, ['warning ttl']],
   ] as const)('of %d s, at most %d s, for a job of %s s', (defaultTtl, maxTtl, job, wanted) => {
     expect(codes(checkRoleTtls({ defaultTtl, maxTtl }, job))).toEqual(wanted);
+  });
+
+  it.each([
+    [0, 0, 'sets no TTLs'],
+    [0, 300, 'sets no default TTL'],
+    [300, 0, 'sets no maximum TTL'],
+  ])('of %d s, at most %d s: the role %s', (defaultTtl, maxTtl, text) => {
+    expect(checkRoleTtls({ defaultTtl, maxTtl }, undefined).map(toFindingJson)[0]?.text).toContain(text);
   });
 });
 
