@@ -76,11 +76,17 @@ export class IdempotencyKey {
   }
 
   /**
-   * Destroys the stored copy of a credential that is no longer needed. A failure is ignored, and leaves the copy in the
-   * store.
+   * Destroys the stored copy of a credential that is no longer needed.
+   * @returns false if the copy may still be stored. A conflict counts as success: the other job's write destroyed it.
    */
-  async clear(): Promise<void> {
-    await this.write('ended').catch(rethrowUnlessQuorateError);
+  async clear(): Promise<boolean> {
+    try {
+      await this.write('ended');
+      return true;
+    } catch (error) {
+      rethrowUnlessQuorateError(error);
+      return false;
+    }
   }
 }
 

@@ -86,10 +86,20 @@ export function createSshCertificateProvider(
         }));
         // The last credential's report covers the agent, and therefore the earlier keys too.
         if (!isLast) return { state: 'proved', facts: { certificates }, left: [] };
-        const [hasAgentExited] = await Promise.all([sshAgent.stop(), ...roles.map(async ({ key }) => key?.clear())]);
-        if (hasAgentExited) return { state: 'proved', facts: { certificates, agent: 'gone' }, left: [] };
-        const left = ["the program's ssh-agent is still running: its key works until its certificate expires"];
-        return { state: 'failed', facts: { certificates, agent: 'unknown' }, left };
+        const [hasAgentExited, ...cleared] = await Promise.all([
+          sshAgent.stop(),
+          ...roles.map(async ({ key }) => key?.clear()),
+        ]);
+        const left = certificates
+          .filter((_, index) => cleared[index] === false)
+          .map(
+            ({ role, expires }) =>
+              `could not destroy the private key for ${role} that is stored for the idempotency key: it works until ${expires}`,
+          );
+        if (!hasAgentExited)
+          left.push("the program's ssh-agent is still running: its key works until its certificate expires");
+        const facts = { certificates, agent: hasAgentExited ? 'gone' : 'unknown' };
+        return { state: left.length === 0 ? 'proved' : 'failed', facts, left };
       },
     };
   };
