@@ -160,7 +160,7 @@ function assertUsesPassword({ name, username, settings }: DatabaseConnectionConf
 }
 
 /**
- * Checks that no other connection uses the account, and warns about paths that the token may not read.
+ * Checks that no other connection uses the account, and warns about connections and paths that it cannot check.
  * @throws QuorateError `database-account-unfit`.
  */
 async function assertNoOtherConnectionUsesAccount(
@@ -175,7 +175,13 @@ async function assertNoOtherConnectionUsesAccount(
   const { found, unseen } = await findConnectionsSharingDatabaseAccount(session, connection, {
     signal: context.signal,
   });
-  await assertDatabaseAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
+  const knownSeparate = values['other-database'] ?? [];
+  const onOtherPorts = await assertDatabaseAccountNotShared(connection, [...found, ...described], knownSeparate);
+  for (const other of onOtherPorts) {
+    context.output.warn(
+      `the connection ${other} also uses an account named ${connection.username}, on another port: if that port leads to the same database server, as a pooler's does, the connection would be locked out`,
+    );
+  }
   if (unseen.length === 0) return;
   context.output.warn(
     `this token may not read ${unseen.join(', ')}: any database connection there that also uses ${connection.username} would be locked out`,

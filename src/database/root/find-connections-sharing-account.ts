@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { DatabaseAddress } from '../drivers/driver-interface.ts';
-import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
+import { type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../database-address.ts';
 
@@ -58,8 +58,8 @@ export async function findConnectionsSharingDatabaseAccount(
     }
   }
   // Child namespaces have their own engines, which are not searched.
-  const namespaces = getListKeys(await requester.request(...apiCall('listNamespaces'), undefined, options));
-  unseen.push(...namespaces.map((connectionName) => `the namespace ${connectionName}`));
+  const namespaces = (await read(...apiCall('listNamespaces')))?.['keys'];
+  if (Array.isArray(namespaces)) unseen.push(...namespaces.map((namespace) => `the namespace ${String(namespace)}`));
   return { found, unseen };
 }
 
@@ -83,6 +83,7 @@ function tryParseConnectionUrl(url: string): DatabaseAddress | undefined {
 /**
  * Checks that no other connection uses the account, because a new password would lock it out.
  * @param knownSeparate names of connections that are known to use another database server.
+ * @returns the names of connections that may use the same host on another port: a pooler, or a second server.
  * @throws QuorateError `database-account-unfit` for the first connection that uses, or may use, the account on the same
  * database server.
  */
@@ -90,10 +91,15 @@ export async function assertDatabaseAccountNotShared(
   { mount, name, username, target }: DatabaseConnectionConfig,
   otherConnections: readonly SameAccountConnection[],
   knownSeparate: readonly string[],
-): Promise<void> {
+): Promise<readonly string[]> {
+  const onOtherPorts: string[] = [];
   for (const other of otherConnections) {
     const hasAddresses = target !== undefined && other.target !== undefined;
     const match: ServerMatch = hasAddresses ? await detectSameDatabaseServer(target, other.target) : 'unknown';
+    if (match === 'other' && hasAddresses && !knownSeparate.includes(other.name)) {
+      const hostMatch = await detectSameDatabaseServer(target, { ...other.target, port: target.port });
+      if (hostMatch !== 'other') onOtherPorts.push(other.name);
+    }
     if (match === 'other' || (match === 'unknown' && knownSeparate.includes(other.name))) continue;
     const separateAccountHint =
       'Give one of the connections a separate database account: change the admin setting in its setup file, run the SQL that quorate db setup FILE --account-sql prints, then run quorate db setup FILE --new-password.';
@@ -112,6 +118,7 @@ export async function assertDatabaseAccountNotShared(
       },
     );
   }
+  return onOtherPorts;
 }
 
 /** `unknown`: a name cannot be resolved from here, or is meaningful only on the machine that uses it. */

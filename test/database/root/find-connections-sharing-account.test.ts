@@ -64,6 +64,25 @@ it('refuses what is or may be at the same server, unless somebody says that it i
   await assertDatabaseAccountNotShared(connection, [at('127.0.0.1:5433')], []);
 });
 
+it('reports a denied namespace listing, but not a server without namespaces', async () => {
+  const search = (paths: Record<string, false>) =>
+    findConnectionsSharingDatabaseAccount(serving(paths), connection, {});
+  expect((await search({ 'LIST sys/namespaces': false })).unseen).toEqual(['sys/namespaces']);
+  expect((await search({})).unseen).toEqual([]);
+});
+
+it('returns the connections on another port of the same host, which may be a pooler', async () => {
+  const at = (host: string) => parseConnectionUrl(`postgresql://${host}/shop`);
+  const own = { ...connection, target: at('192.0.2.1') };
+  const others = [
+    { name: 'team/pooled', target: at('192.0.2.1:6432') },
+    { name: 'team/sidecar', target: at('127.0.0.1:6432') },
+    { name: 'team/elsewhere', target: at('192.0.2.2:6432') },
+  ];
+  expect(await assertDatabaseAccountNotShared(own, others, [])).toEqual(['team/pooled', 'team/sidecar']);
+  expect(await assertDatabaseAccountNotShared(own, others, ['team/pooled'])).toEqual(['team/sidecar']);
+});
+
 const NAMES: Readonly<Record<string, readonly string[]>> = {
   'db.example': ['192.0.2.5', '2001:db8::5'],
   'primary.example': ['192.0.2.5'],
