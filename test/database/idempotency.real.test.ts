@@ -85,3 +85,14 @@ describe('the end of a key', () => {
     await waitUntil('the login went with its token', async () => (await left()) === 0);
   });
 });
+
+it('says that a credential that could not be written is kept for a retry', async () => {
+  const target = `postgresql://127.0.0.1:${shared().database.port},127.0.0.1:${shared().proxy.port}/app?sslmode=disable`;
+  const output = ['--format', 'env', '--preset', 'prisma', '--target', target];
+  const { stderr } = await shared().runHere(['db', 'creds', 'write', '--idempotency-key', 'unwritten', ...output]);
+  expect(stderr).toContain('Prisma supports only one host');
+  expect(stderr).toContain('the credential stays valid for a retry');
+  expect(await left()).toBe(1);
+  await end('unwritten', 500);
+  expect(await left()).toBe(0);
+});

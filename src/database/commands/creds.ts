@@ -255,7 +255,10 @@ async function revokeUndeliveredCredential(
   { lease }: DatabaseCredential,
   key: string | undefined,
 ): Promise<void> {
-  if (key !== undefined) return;
+  if (key !== undefined) {
+    context.output.warn(`the credential stays valid for a retry. To revoke it, run: quorate db revoke ${lease.id}`);
+    return;
+  }
   await revokeDatabaseLease(session, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
     context.output.warn(error instanceof QuorateError ? error.message : 'the credential could not be revoked');
   });

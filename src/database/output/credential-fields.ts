@@ -222,7 +222,7 @@ function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
   if (engine === 'redis' || engine === 'mongodb') throw unsupportedUrlError('Prisma');
   if (listDatabaseHosts(target).length > 1) {
     throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
-      hint: 'Pass a single host with --target. The credential was revoked.',
+      hint: 'Pass a single host with --target.',
     });
   }
   const baseUrl = buildUrlWithoutQuery(fields, target);
@@ -274,13 +274,13 @@ function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): str
 
 function unsupportedUrlError(kind: string): QuorateError {
   return new QuorateError('usage', `${kind} URLs are not available for Redis and MongoDB`, {
-    hint: 'Use the plain connection URL (url) instead. The credential was revoked.',
+    hint: 'Use the plain connection URL (url) instead.',
   });
 }
 
 function unsupportedByJdbcError(feature: string): QuorateError {
   return new QuorateError('usage', `this database's JDBC driver does not support ${feature}`, {
-    hint: 'Pass the address with --target, with sslmode=verify-full, require or disable, or choose another format. The credential was revoked.',
+    hint: 'Pass the address with --target, with sslmode=verify-full, require or disable, or choose another format.',
   });
 }
 
@@ -311,7 +311,7 @@ export function percentEncode(text: string): string {
 /** Returns the error for a value that a format cannot represent. quorate never alters the value to fit. */
 export function unrepresentableValueError(format: string, character: string): QuorateError {
   return new QuorateError('usage', `the credential contains ${character}, which ${format} cannot represent`, {
-    hint: 'Choose another format: json and yaml can represent any value. The credential was revoked.',
+    hint: 'Choose another format: json and yaml can represent any value.',
   });
 }
 

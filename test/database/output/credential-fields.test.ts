@@ -163,3 +163,14 @@ it('names what would do', () => {
     assertOutputOptionsMatchDatabase('redis', { ...none, kind: '--file my.cnf' });
   }).toThrow(expect.objectContaining({ code: 'usage', hint: 'Omit the option, or use one of --file json.' }));
 });
+
+it.each([
+  ['prisma-url', 'p', { engine: 'redis' }],
+  ['prisma-url', 'p', { host: 'db1,db2' }],
+  ['jdbc-url', 'p', { host: '/run/postgresql' }],
+  ['password', 'a\0b', {}],
+] as const)('a failure to build %s does not claim a revocation: %j, %j', (field, password, more) => {
+  expect(() => buildCredentialVariables({ ...login, password, target: place(more) }, { VALUE: field })).toThrow(
+    expect.objectContaining({ code: 'usage', hint: expect.not.stringContaining('revoked') as string }),
+  );
+});
