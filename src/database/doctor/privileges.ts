@@ -12,6 +12,8 @@ export type DatabaseRoleTemplateName = DatabaseSetupRole['template'];
 export interface SqlPrivileges {
   readonly reads: readonly string[];
   readonly writes: readonly string[];
+  /** The tables with any write privilege in the catalogue. Unlike `writes`, this ignores a read-only server. */
+  readonly writeGrants: readonly string[];
   /** The schemas (PostgreSQL) or databases (MySQL) in which the user can create tables. */
   readonly makes: readonly string[];
   readonly drops: boolean;
@@ -47,7 +49,7 @@ export async function probeSqlPrivileges(session: DatabaseSession, engine: Datab
       writes.push(`${schema}.${table}`);
     }
   }
-  const common = { reads, writes };
+  const common = { reads, writes, writeGrants: await listWriteGrants(session, engine) };
   return engine === 'postgresql'
     ? { ...common, ...(await probePostgresqlDdl(session)) }
     : {
@@ -57,6 +59,34 @@ export async function probeSqlPrivileges(session: DatabaseSession, engine: Datab
           tables.map((row) => [String(row['s']), String(row['t'])] as const),
         )),
       };
+}
+
+/** Catalogue queries for write privileges. MySQL's TRUNCATE needs DROP; `probeMysqlDdl` finds that for a database. */
+const WRITE_GRANT_QUERIES = {
+  postgresql: [
+    `SELECT n.nspname AS s, c.relname AS t FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+     WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
+       AND has_schema_privilege(n.oid, 'USAGE')
+       AND (has_any_column_privilege(c.oid, 'INSERT, UPDATE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE'))
+     ORDER BY 1, 2`,
+  ],
+  mysql: [
+    `SELECT DISTINCT table_schema AS s, table_name AS t FROM information_schema.columns
+     WHERE table_schema NOT IN ${SYSTEM_SCHEMAS_SQL} AND (privileges LIKE '%insert%' OR privileges LIKE '%update%')
+     ORDER BY 1, 2`,
+    `SELECT table_schema AS s, table_name AS t FROM information_schema.table_privileges
+     WHERE table_schema NOT IN ${SYSTEM_SCHEMAS_SQL} AND privilege_type IN ('DELETE', 'DROP')
+       AND grantee = ${CURRENT_GRANTEE_SQL} ORDER BY 1, 2`,
+  ],
+};
+
+/** Lists the tables with a write privilege. TRUNCATE has no EXPLAIN, and UPDATE may be granted for single columns. */
+async function listWriteGrants(session: DatabaseSession, engine: DatabaseEngine): Promise<readonly string[]> {
+  const tables: string[] = [];
+  for (const sql of WRITE_GRANT_QUERIES[engine === 'postgresql' ? 'postgresql' : 'mysql']) {
+    for (const row of await session.query(sql)) tables.push(`${String(row['s'])}.${String(row['t'])}`);
+  }
+  return tables;
 }
 
 export const generateTestObjectName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
@@ -183,8 +213,9 @@ export function evaluateSqlPrivileges(
   privileges: SqlPrivileges,
   expectation: DatabaseRoleTemplateName | undefined,
 ): readonly Finding[] {
-  const { reads, writes, makes, drops, powers } = privileges;
-  const summary = `reads ${formatTableCount(reads)}, writes ${formatTableCount(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : formatNameList(makes)}`;
+  const { reads, writes, writeGrants, makes, drops, powers } = privileges;
+  const writable = [...new Set([...writes, ...writeGrants])];
+  const summary = `reads ${formatTableCount(reads)}, writes ${formatTableCount(writable)}, creates tables in ${makes.length === 0 ? 'no schema' : formatNameList(makes)}`;
   const findings: Finding[] = powers.map((privilege) =>
     errorFinding(
       'power',
@@ -202,9 +233,9 @@ export function evaluateSqlPrivileges(
       ),
     );
   }
-  if (expectation === 'read-only' && writes.length > 0) {
+  if (expectation === 'read-only' && writable.length > 0) {
     findings.push(
-      errorFinding('write', `the role should be read-only, but can write to ${formatNameList(writes)}`, FIX_WRITE),
+      errorFinding('write', `the role should be read-only, but can write to ${formatNameList(writable)}`, FIX_WRITE),
     );
   }
   if (expectation === 'read-write' && writes.length === 0) {

@@ -59,6 +59,34 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
     }
   });
 
+  it.each(['UPDATE', 'UPDATE (note)', 'INSERT (note)', isPg ? 'TRUNCATE' : 'DROP'])(
+    'finds a read-only role that has %s on a table, and changes no row',
+    async (privilege) => {
+      const { database } = shared();
+      const table = isPg ? 'public.ledger' : 'app.ledger';
+      const user = isPg ? '"{{name}}"' : "'{{name}}'@'%'";
+      await database.sql(`CREATE TABLE ${table} (id int, note text); INSERT INTO ${table} VALUES (1, 'kept')`);
+      try {
+        await database.sql(`GRANT ALL ON ${table} TO quorate_admin WITH GRANT OPTION`);
+        await role('editing', {
+          creation_statements: [
+            `CREATE USER ${user} ${isPg ? 'PASSWORD' : 'IDENTIFIED BY'} '{{password}}';`,
+            `GRANT SELECT, ${privilege} ON ${table} TO ${user};`,
+          ],
+          default_ttl: 60,
+          max_ttl: 60,
+        });
+        const { findings } = await doctor('editing', '--expect', 'read-only', ...ADMIN);
+        expect(findings.filter(({ code }) => code === 'write')).toMatchObject([
+          { level: 'fault', text: `the role should be read-only, but can write to ${table}` },
+        ]);
+        expect(await database.sql(`SELECT note FROM ${table}`)).toEqual([{ note: 'kept' }]);
+      } finally {
+        await database.sql(`DROP TABLE ${table}`);
+      }
+    },
+  );
+
   it('finds SQL that fails half-way, of which nothing is left', async () => {
     const half = isPg
       ? [`CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}';`, 'GRANT nothing_there TO "{{name}}";']
