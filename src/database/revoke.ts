@@ -5,7 +5,12 @@ import type { ActiveLease } from '../credentials/active-lease.ts';
 import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
 import type { DatabaseConnector, DatabaseAddress } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type { DatabaseRevocationCheck, OwnedDatabaseObjects, DynamicUserSession } from './verify-user-revoked.ts';
+import type {
+  DatabaseAccess,
+  DatabaseRevocationCheck,
+  OwnedDatabaseObjects,
+  DynamicUserSession,
+} from './verify-user-revoked.ts';
 
 /** A database that quorate can log in to. */
 export interface DatabaseLoginTarget {
@@ -18,7 +23,7 @@ interface RevokeRequest {
   readonly prove: boolean;
   readonly timeoutMs: number;
   readonly place: () => Promise<DatabaseLoginTarget | undefined>;
-  /** Issues another user of the role, which can see the objects of a disabled one. */
+  /** Issues another user of the role, which can see the objects and sessions of a disabled one. */
   readonly issueAnother: () => Promise<DatabaseCredential>;
   readonly warn: (text: string) => void;
 }
@@ -65,7 +70,8 @@ export async function revokeDatabaseUser(
       owns: isBlocked ? await findObjects(active, request) : owns,
     };
   }
-  const database = prove && disabled !== undefined ? await checkRevocationInDatabase(disabled) : undefined;
+  const database =
+    prove && disabled !== undefined ? await checkRevocationInDatabase(disabled, active, request) : undefined;
   if (!prove) await disabled?.session?.close();
   const token = await active.release(isLast && left === undefined);
   return { revoked: 'at' in outcome ? outcome : undefined, token, database, left };
@@ -108,29 +114,62 @@ async function disableUser(
   }
 }
 
-async function checkRevocationInDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseRevocationCheck> {
+async function checkRevocationInDatabase(
+  { session, closed, cause }: DisabledUser,
+  active: ActiveLease<DatabaseCredential>,
+  request: RevokeRequest,
+): Promise<DatabaseRevocationCheck> {
   if (session !== undefined) return session.ask();
-  // The program may have disabled the user itself.
-  return closed
-    ? { login: 'refused', session: 'none' }
-    : { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
+  if (!closed) return { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
+  // The user was already dropped, or the program changed its password. Either way, its sessions may still be open.
+  const engine = (await request.place())?.target.engine;
+  // These databases close or deauthenticate a deleted user's sessions themselves.
+  if (engine === 'redis' || engine === 'mongodb') return { login: 'refused', session: 'none' };
+  const sessions = await queryAsAnotherUser(active, request, (access) =>
+    access.session.query(POSSIBLE_SESSIONS_SQL, [active.secret.username]),
+  );
+  if (sessions?.length === 0) return { login: 'refused', session: 'none' };
+  return {
+    login: 'refused',
+    session: 'unknown',
+    cause: 'the password was already rejected before the revocation, and the user may still have open sessions',
+  };
 }
+
+/** Lists the PostgreSQL sessions that may belong to a user. A dropped user's sessions have no user name. */
+const POSSIBLE_SESSIONS_SQL =
+  'SELECT pid FROM pg_stat_activity WHERE usename = $1 OR (usesysid IS NOT NULL AND usename IS NULL)';
 
 /** Finds the objects that block the removal of a user that can no longer log in. Empty if that fails. */
 async function findObjects(
   active: ActiveLease<DatabaseCredential>,
-  { place, issueAnother }: RevokeRequest,
+  request: RevokeRequest,
 ): Promise<readonly OwnedDatabaseObjects[]> {
+  const { findOwnedObjects } = await import('./verify-user-revoked.ts');
+  return (
+    (await queryAsAnotherUser(active, request, (access) => findOwnedObjects(access, active.secret.username))) ?? []
+  );
+}
+
+/**
+ * Runs a query as a new user of the role. Returns undefined if that fails, and for databases other than PostgreSQL,
+ * where users cannot see each other.
+ */
+async function queryAsAnotherUser<T>(
+  active: ActiveLease<DatabaseCredential>,
+  { place, issueAnother }: RevokeRequest,
+  query: (access: DatabaseAccess) => Promise<T>,
+): Promise<T | undefined> {
   const loginTarget = await place();
-  if (loginTarget?.target.engine !== 'postgresql') return [];
+  if (loginTarget?.target.engine !== 'postgresql') return undefined;
   try {
     const as = await issueAnother();
     try {
-      const { openAndTestDatabaseSession, findOwnedObjects } = await import('./verify-user-revoked.ts');
+      const { openAndTestDatabaseSession } = await import('./verify-user-revoked.ts');
       const databases = await loginTarget.databases();
       const session = await openAndTestDatabaseSession(databases, loginTarget.target, as);
       try {
-        return await findOwnedObjects({ databases, target: loginTarget.target, session, as }, active.secret.username);
+        return await query({ databases, target: loginTarget.target, session, as });
       } finally {
         await session.close();
       }
@@ -140,6 +179,6 @@ async function findObjects(
     }
   } catch (error) {
     rethrowUnlessQuorateError(error);
-    return [];
+    return undefined;
   }
 }

@@ -309,7 +309,7 @@ const USER_DEPENDENCIES_SQL =
   "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
 
 /** An open database session, with the credential to open further ones. */
-interface DatabaseAccess {
+export interface DatabaseAccess {
   readonly databases: DatabaseConnector;
   readonly target: DatabaseAddress;
   readonly session: DatabaseSession;

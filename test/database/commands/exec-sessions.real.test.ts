@@ -6,6 +6,7 @@ import type { DatabaseLeaseReport } from '../../../src/database/lease-report.ts'
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';
+import { at } from '../../support/http.ts';
 import { errorCode } from '../../support/quorate.ts';
 import { startPgbouncer } from '../../support/pgbouncer.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -80,6 +81,33 @@ describe('a proof', () => {
     expect(status, said).toBe(0);
     const gone = 'SELECT 1 FROM pg_stat_activity WHERE usename IS NULL AND usesysid IS NOT NULL';
     expect(await shared().database.sql(gone)).toEqual([]);
+  });
+
+  it('looks for the sessions of a user that changed its password', async () => {
+    const { live, database } = shared();
+    const change = `psql -X -c "ALTER ROLE CURRENT_USER PASSWORD 'changed'"`;
+    const clean = await exec(['read', '--prove'], change);
+    expect([clean.status, clean.receipt?.proof.database], clean.said).toEqual([
+      0,
+      { login: 'refused', session: 'none' },
+    ]);
+    const configure = (body: object) =>
+      callPeer(live.cluster, 0, 'POST', 'database/roles/read', { token: live.rootToken, body });
+    const before = await callPeer(live.cluster, 0, 'GET', 'database/roles/read', { token: live.rootToken });
+    // These statements leave sessions open.
+    await configure({ revocation_statements: ['DROP ROLE IF EXISTS "{{name}}";'] });
+    try {
+      const keep = 'setsid psql -X -c "SELECT pg_sleep(61)" >/dev/null 2>&1 </dev/null &';
+      const sees = `psql -XAtc "SELECT 'open' FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(61)'" | grep open`;
+      const { status, receipt } = await exec(
+        ['read', '--prove'],
+        `${keep} until ${sees}; do sleep 0.1; done; ${change}`,
+      );
+      expect([status, receipt?.proved, receipt?.proof.database?.session]).toEqual([125, false, 'unknown']);
+    } finally {
+      await database.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(61)'");
+      await configure({ revocation_statements: at(before.body, 'data', 'revocation_statements') });
+    }
   });
 
   it('that could prove nothing stops the program from starting', async () => {
