@@ -30,10 +30,26 @@ type ClaimValue = string | readonly string[];
 type Claims = Readonly<Record<string, ClaimValue>>;
 const listClaimValues = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
 
+/** The text before the owner's name in the `sub` claim of GitHub and GitLab. */
+const SUBJECT_PREFIXES = ['repo:', 'project_path:'];
+
+/** Reports whether a claim's value has a `*` before the end of the owner's name, and so matches other owners. */
+function leavesOwnerOpen(name: string, value: string): boolean {
+  const starIndex = value.indexOf('*');
+  if (starIndex === -1) return false;
+  if (name !== 'sub') return starIndex === 0;
+  const literal = value.slice(0, starIndex);
+  // GitHub can append `@` and an ID to the owner's name.
+  return SUBJECT_PREFIXES.some((prefix) =>
+    literal.startsWith(prefix) ? !/[/@:]/.test(literal.slice(prefix.length)) : prefix.startsWith(literal),
+  );
+}
+
 /** Reports whether the bound claims identify a specific project. */
 function bindsProjectClaim(claims: Claims): boolean {
   return Object.entries(claims).some(
-    ([name, value]) => !GENERIC_JWT_CLAIMS.has(name) && listClaimValues(value).every((one) => !one.startsWith('*')),
+    ([name, value]) =>
+      !GENERIC_JWT_CLAIMS.has(name) && listClaimValues(value).every((one) => !leavesOwnerOpen(name, one)),
   );
 }
 
@@ -64,7 +80,7 @@ const jwt = {
     v.record(text, v.union([text, v.pipe(v.array(text), v.minLength(1))])),
     v.check(
       (claims) => bindsProjectClaim(claims),
-      'bind a JWT claim that identifies your project, such as repository, project_path or sub: otherwise CI jobs of any project could log in',
+      'bind a JWT claim that identifies your project, such as repository, project_path or sub, with no * in the owner: otherwise CI jobs of any project could log in',
     ),
   ),
 };
