@@ -152,6 +152,8 @@ export async function createContext(
   let prompts: Prompts | undefined;
   /** Whether the choice between `quorate.yaml` and the environment's server has been printed. */
   let isChoicePrinted = false;
+  /** Options that have been reported as ignored. */
+  const reportedOptions = new Set<string>();
   let config: Promise<Config | undefined> | undefined;
   const logIn = async (
     peer: Peer,
@@ -223,6 +225,12 @@ export async function createContext(
       if (cluster.passedOver !== undefined && !isChoicePrinted) {
         isChoicePrinted = true;
         output.say(`using  ${cluster.name} from quorate.yaml; ignoring ${cluster.passedOver}`);
+      }
+      // A configured cluster takes its TLS settings from quorate.yaml, so even a wrong --pin would go unnoticed.
+      for (const option of ['ca', 'pin'] as const) {
+        if (cluster.config === undefined || selection[option] === undefined || reportedOptions.has(option)) continue;
+        reportedOptions.add(option);
+        output.warn(`--${option} is ignored without --address: set ${option} in quorate.yaml`);
       }
       return cluster;
     },

@@ -1,7 +1,9 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
+import { createContext, type ProcessIo } from '../../src/cli/command-context.ts';
 import { errorCode, quorateHere } from '../support/quorate.ts';
 
 it.each(['status', 'adopt'])('%s warns that quorate.yml is ignored', async (command) => {
@@ -13,4 +15,30 @@ it.each(['status', 'adopt'])('%s warns that quorate.yml is ignored', async (comm
   const ended = await run();
   expect(errorCode(ended)).toBe('cluster-unknown');
   expect(ended.stderr).toContain('quorate.yml is ignored: rename it to quorate.yaml');
+});
+
+const PIN = '0'.repeat(64);
+
+it.each([
+  [{ pin: PIN }, ['--pin']],
+  [{ ca: 'ca.pem', cluster: 'one' }, ['--ca']],
+  [{ ca: 'ca.pem', pin: PIN }, ['--ca', '--pin']],
+  [{ pin: PIN, address: 'https://vault.example' }, []],
+  [{}, []],
+])('warns once about the TLS options in %j that a configured cluster ignores', async (selection, ignored) => {
+  const cwd = await mkdtemp(join(tmpdir(), 'quorate-options-'));
+  onTestFinished(() => rm(cwd, { recursive: true }));
+  const clusters = { one: { peers: [{ name: 'a', address: 'https://vault.example' }] } };
+  await writeFile(join(cwd, 'quorate.yaml'), JSON.stringify({ clusters }));
+  const stderr = new PassThrough({ encoding: 'utf8' });
+  const streams = { env: {}, cwd, stderr, signal: new AbortController().signal } as unknown as ProcessIo;
+  const context = await createContext(streams, { format: 'json' });
+  onTestFinished(() => context.close());
+  await context.cluster(selection);
+  await context.cluster(selection);
+  expect(stderr.read() ?? '').toBe(
+    ignored
+      .map((option) => `warning  ${option} is ignored without --address: set ${option.slice(2)} in quorate.yaml\n`)
+      .join(''),
+  );
 });
