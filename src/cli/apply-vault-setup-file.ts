@@ -37,12 +37,15 @@ interface SetupRun {
   readonly details?: () => { readonly keys: object; readonly lines: readonly string[] };
 }
 
+/** The kinds of objects that each command could not search for, which its summary must name. */
+const uncheckedKinds = new WeakMap<CommandContext, ReadonlySet<string>>();
+
 /**
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
  * @param objectKind names the objects searched for, in the plural.
  */
 export async function findStaleResourcesOrWarn<T>(
-  { output }: CommandContext,
+  context: CommandContext,
   objectKind: string,
   find: () => Promise<readonly T[]>,
 ): Promise<readonly T[]> {
@@ -50,7 +53,8 @@ export async function findStaleResourcesOrWarn<T>(
     return await find();
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    output.warn(`${objectKind} that are no longer in the setup file were not checked: ${error.message}`);
+    uncheckedKinds.set(context, new Set(uncheckedKinds.get(context)).add(objectKind));
+    context.output.warn(`${objectKind} that are no longer in the setup file were not checked: ${error.message}`);
     return [];
   }
 }
@@ -75,11 +79,18 @@ export async function applyVaultSetupFile(context: CommandContext, run: SetupRun
       })),
       ...leftovers.map((one) => ({ ...omitUndefined({ node }), ...one, state: 'extra' })),
     ]);
-    const summary = summariseChanges(context, { differing: count, all: rows.length, applied });
+    const unchecked = [...(uncheckedKinds.get(context) ?? [])];
+    const summary = summariseChanges(context, {
+      differing: count,
+      all: rows.length,
+      applied,
+      isPartial: unchecked.length > 0,
+    });
     const isWaiting = waiting.length > 0;
     const details = run.details?.();
     output.result({ changes: rows, applied, ...(isWaiting && { waiting }), ...details?.keys }, () => [
       ...(isWaiting && count === 0 ? [] : [summary]),
+      ...unchecked.map((kind) => `Not checked: obsolete ${kind}.`),
       ...waiting,
       ...(details?.lines ?? []),
     ]);

@@ -9,12 +9,18 @@ export function renderChange({ output }: CommandContext, { resource, state, line
   return [paint.strong(`${resource.path} (${state})`), ...lines.map((line) => `  ${colour(line)}`)];
 }
 
-/** Summarises the result of a setup in one line. */
+/** Summarises the result of a setup in one line. With `isPartial`, the server may have resources that the file lacks. */
 export function summariseChanges(
   { output }: CommandContext,
-  { differing, all, applied }: { readonly differing: number; readonly all: number; readonly applied: boolean },
+  {
+    differing,
+    all,
+    applied,
+    isPartial,
+  }: { readonly differing: number; readonly all: number; readonly applied: boolean; readonly isPartial: boolean },
 ): string {
   const { paint } = output;
+  if (differing === 0 && isPartial) return paint.warn(`The ${all} resources in the file match the server.`);
   if (differing === 0) return paint.good(`The server matches the file (${all} resources compared).`);
   const count = `${differing} of ${all}`;
   return applied ? paint.good(`Changed and verified ${count} resources.`) : paint.bad(`${count} resources differ.`);
