@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, endpointPath } from '../api/commands.ts';
 import { ResponseFieldReader } from '../responses/field-reader.ts';
 import { findNoActiveNodeError } from './login-request.ts';
-import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
+import type { VaultRequestOptions, Peer, VaultResponse } from '../cluster/peer.ts';
 import { unwrapResponseData } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
@@ -15,7 +15,7 @@ const UNWRAP = endpointPath('unwrap');
  * it, because an attacker who unwrapped the original could have substituted another.
  * @returns the secret ID, which the caller wipes.
  * @throws QuorateError `login-wrap-opened` (the token is no longer valid, or was not created by the AppRole method at
- * `mount`); `outcome-unknown` if the unwrap request got no response; `sealed`, `not-ready`, `server-error`.
+ * `mount`); `outcome-unknown` if the unwrap request got no response; otherwise as `toResponseError`.
  */
 export async function unwrapSecretId(
   peer: Peer,
@@ -26,17 +26,18 @@ export async function unwrapSecretId(
   const anonymous = peer.session();
   const lookup = apiCall('lookUpWrappingToken');
   const lookupResponse = await anonymous.request(...lookup, { token: wrappingToken }, { ...options, repeatable: true });
-  if (lookupResponse.status >= 500)
-    throw findNoActiveNodeError(peer, lookupResponse) ?? toResponseError(peer.name, `POST ${LOOKUP}`, lookupResponse);
-  if (lookupResponse.status !== 200) throw unusableWrappingTokenError('the wrapping token is no longer valid');
+  if (isWrappingTokenRejected(lookupResponse))
+    throw unusableWrappingTokenError('the wrapping token is no longer valid');
+  if (lookupResponse.status !== 200)
+    throw findNoActiveNodeError(peer, lookupResponse) ?? toWrappingRequestError(peer, LOOKUP, lookupResponse);
   const path = new ResponseFieldReader(unwrapResponseData(lookupResponse.body)).textIfAny('creation_path') ?? '';
   if (!isSecretIdPath(path, mount))
     throw unusableWrappingTokenError(`the wrapping token was not created for a secret ID of auth/${mount}`);
   const session = peer.session(wrappingToken);
   try {
     const response = await unwrap(session, options);
-    if (response.status >= 500) throw toResponseError(peer.name, `POST ${UNWRAP}`, response);
-    if (response.status !== 200) throw unusableWrappingTokenError('another client has just unwrapped it');
+    if (isWrappingTokenRejected(response)) throw unusableWrappingTokenError('another client has just unwrapped it');
+    if (response.status !== 200) throw toWrappingRequestError(peer, UNWRAP, response);
     const secretId = new ResponseFieldReader(unwrapResponseData(response.body)).textIfAny('secret_id');
     if (secretId === undefined || secretId === '')
       throw unusableWrappingTokenError('the unwrapped response contains no secret ID');
@@ -62,6 +63,16 @@ async function unwrap(
       hint: 'The secret ID may have been unwrapped and lost: destroy it on the server, and issue a new one.',
     });
   }
+}
+
+/** Whether the server itself rejected the wrapping token. A proxy's denial has no error text. */
+const isWrappingTokenRejected = ({ status, errors }: VaultResponse): boolean =>
+  (status === 400 || status === 403) && errors.length > 0;
+
+/** Converts a failure that says nothing about the wrapping token. */
+function toWrappingRequestError(peer: Peer, path: string, response: VaultResponse): QuorateError {
+  const hint = response.status === 403 ? `Check that the proxy in front of the server allows ${path}.` : undefined;
+  return toResponseError(peer.name, `POST ${path}`, response, hint);
 }
 
 /** Matches `auth/MOUNT/role/NAME/secret-id`. The creation path omits the namespace (OpenBao 2.7.2). */
