@@ -67,8 +67,11 @@ export async function renewOwnToken(
   const isPastMaximum = response.errors.some((line) => line.includes('past the max TTL'));
   if (isPastMaximum || isTokenRejected(response)) return { ttlMs: 0, isFinal: true };
   if (response.status === 400 || (response.status === 403 && response.errors.length > 0)) {
-    const seconds = Number((await lookUpOwnToken(session, options))['ttl'] ?? 0);
-    return { ttlMs: seconds === 0 ? Infinity : seconds * 1000, isFinal: true };
+    const token = await lookUpOwnToken(session, options);
+    const seconds = Number(token['ttl'] ?? 0);
+    // The TTL is also 0 in a token's last second. Only a token that never expires has no expiry time.
+    const neverExpires = seconds === 0 && typeof token['expire_time'] !== 'string';
+    return { ttlMs: neverExpires ? Infinity : seconds * 1000, isFinal: true };
   }
   if (response.status !== 200) throw toResponseError('the server', `POST ${RENEW_PATH}`, response);
   const ttlMs = Number(getResponseSection(response, 'auth')['lease_duration'] ?? 0) * 1000;
