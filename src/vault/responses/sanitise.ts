@@ -32,7 +32,8 @@ export function sanitiseServerLines(lines: unknown): readonly string[] {
 export function maskSecretBytes(bytes: Uint8Array, secret: Uint8Array): void {
   if (secret.length < 4) return;
   const view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let at = view.indexOf(secret); at !== -1; at = view.indexOf(secret, at)) {
+  // Advance past each match: a secret that consists of asterisks still matches after masking.
+  for (let at = view.indexOf(secret); at !== -1; at = view.indexOf(secret, at + 1)) {
     view.fill(0x2a, at, at + secret.length);
   }
 }

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sanitiseServerLines, sanitiseServerText, maskSecretBytes } from '../../../src/vault/responses/sanitise.ts';
@@ -44,5 +45,16 @@ describe('maskSecretBytes', () => {
     const bytes = Buffer.from('x hunter22 y hunter22');
     maskSecretBytes(bytes, Buffer.from('hunter22'));
     expect(bytes.toString()).toBe('x ******** y ********');
+  });
+
+  it('returns if the secret consists of asterisks', () => {
+    const bytes = Buffer.from('x **** y ******');
+    // The test runner's timeout cannot interrupt a synchronous loop.
+    runInNewContext(
+      'mask(bytes, secret)',
+      { mask: maskSecretBytes, bytes, secret: Buffer.from('****') },
+      { timeout: 5000 },
+    );
+    expect(bytes.toString()).toBe('x **** y ******');
   });
 });
