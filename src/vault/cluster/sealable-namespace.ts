@@ -18,6 +18,7 @@ import type {
 import { unwrapResponseData, getResponseData } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
 import { toResponseError } from '../responses/errors.ts';
+import { isGatewayError } from '../http/retry-transient.ts';
 
 /** Logs in on a server; the caller closes the session. */
 export type PeerAuthenticator = (server: Peer) => Promise<LoginResult>;
@@ -213,6 +214,9 @@ const MISSING_NAMESPACE_STATUS = {
   recoverySeal: false,
 } as const;
 
+const LOST_SHARES_HINT =
+  'Check whether the namespace was created. If so, its unseal key shares were in the lost response and cannot be recovered.';
+
 interface NamespaceCreationContext {
   readonly name: string;
   readonly namespace: string;
@@ -251,15 +255,17 @@ async function createSealableNamespace(
     throw new QuorateError(
       'init-reply-lost',
       `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`,
-      {
-        hint: 'Check whether the namespace was created. If so, its unseal key shares were in the lost response and cannot be recovered.',
-      },
+      { hint: LOST_SHARES_HINT },
     );
   }
   if (hasErrorText(response, 'cannot modify existing namespace')) {
     throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
       hint: 'If the namespace has its own seal, its key shares were issued when it was created. A seal cannot be added to an existing namespace.',
     });
+  }
+  // A proxy's error leaves open whether the server created the namespace. A 503 with an error text is a refusal.
+  if (response.status === 503 ? response.errors.length === 0 : isGatewayError(response)) {
+    throw toResponseError(name, `POST ${fromRoot}`, response, LOST_SHARES_HINT);
   }
   if (response.status !== 200) throw toNamespaceError(name, 'POST', fromRoot, namespace, response);
   const { key_shares: list } = getResponseData(response);
