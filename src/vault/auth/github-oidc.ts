@@ -17,7 +17,8 @@ const MAX_RESPONSE_BYTES = 64 << 10;
  * (GitHub: "OpenID Connect reference"). Retries are safe: each response is a new token, valid for a few minutes.
  * @returns the token, which the caller wipes.
  * @throws QuorateError `token-missing` (not in a GitHub Actions job, or without the permission), `environment-hostile`
- * (the request would be sent in plaintext), `denied`, `server-unreachable`, `server-response`, `cancelled`.
+ * (the request would be sent in plaintext), `denied`, `rate-limited`, `server-error`, `server-unreachable`,
+ * `server-response`, `cancelled`.
  */
 export async function fetchGithubOidcToken(env: Environment, audience: string, signal?: AbortSignal): Promise<Secret> {
   const address = env['ACTIONS_ID_TOKEN_REQUEST_URL'] ?? '';
@@ -130,7 +131,13 @@ function toOidcError(status: number): QuorateError {
       hint: 'Check that this runner can reach the host in ACTIONS_ID_TOKEN_REQUEST_URL without a proxy.',
     });
   }
-  return new QuorateError('denied', `GitHub's OIDC token service did not issue a token (status ${status})`, {
+  const message = `GitHub's OIDC token service did not issue a token (status ${status})`;
+  if (status === 429 || status >= 500) {
+    return new QuorateError(status === 429 ? 'rate-limited' : 'server-error', message, {
+      hint: "quorate has already retried. Check GitHub's status page, and run the job again later.",
+    });
+  }
+  return new QuorateError('denied', message, {
     hint: 'Add "permissions: id-token: write" to the job. Its request token expires when the job finishes.',
   });
 }
