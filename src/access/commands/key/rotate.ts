@@ -1,9 +1,9 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
+import { systemClock } from '../../../core/retry.ts';
 import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
 import type { ApiKey, ApiKeyRequest } from '../../secret-ids.ts';
 import { openApiKeyClientForRole } from '../../open-api-key-client.ts';
@@ -83,11 +83,14 @@ export const command = defineCommand({
       context.output.say(
         `The new key is in ${file}. The old key stays valid for ${formatDuration((until - Date.now()) / 1000)}.`,
       );
-      await pause(Math.max(0, until - Date.now()), undefined, { signal: context.signal }).catch(() => {
+      const { signal } = context;
+      // One sleep lasts at most 24 days, and the overlap period may be longer.
+      while (Date.now() < until && !signal.aborted) await systemClock.sleep(until - Date.now(), signal);
+      if (signal.aborted) {
         throw new QuorateError('cancelled', `the old key ${replaced} was not revoked; both keys are valid`, {
           hint: `After the overlap period, run quorate access key revoke ${role} --replaced.`,
         });
-      });
+      }
       await keys.end(replaced);
     }
     const result = { ...apiKeyToJson(at, key), roleId, file, oldRevoked: values.wait === true };

@@ -254,6 +254,21 @@ describe(`access key on ${SERVER}`, () => {
     expect((await logInFrom(bench, HOME, await read('newer.key'))).status).toBe(200);
   });
 
+  it('stays valid during an overlap that is longer than one timer can wait', async () => {
+    const bench = await shared();
+    const { folder, live } = bench;
+    expect((await issue('monthly', 'monthly.key')).status).toBe(0);
+    const env = { ...keeper, BAO_ADDR: live.cluster.peers[0]?.address ?? '', BAO_CACERT: live.cluster.caFile };
+    const args = ['rotate', 'ci', '--holder', 'monthly', '--output', 'next-month.key', '--overlap', '30d', '--wait'];
+    const running = startQuorate(['access', 'key', ...args], { cwd: folder, env });
+    running.child.stderr?.on('data', (chunk: Buffer) => {
+      if (chunk.includes('The new key is in')) setTimeout(() => running.child.kill('SIGINT'), 1000);
+    });
+    const ended = await running.ended;
+    expect((await logInFrom(bench, HOME, await read('monthly.key'))).status, ended.stderr).toBe(200);
+    expect(errorCode(ended), ended.stderr).toBe('cancelled');
+  });
+
   it('is revoked even if another one cannot be', async () => {
     const { live } = await shared();
     for (const holder of ['stuck', 'free']) expect((await issue(holder, `${holder}.key`)).status).toBe(0);
