@@ -6,6 +6,7 @@ import {
   createNamedCheckId,
 } from '../core/diagnostic-finding.ts';
 import { formatDuration } from '../core/duration.ts';
+import { isQuorateError } from '../core/errors.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';
 
@@ -44,13 +45,13 @@ export async function refreshBlocklists(
   for (const { name, oldest, read } of sources) {
     const checkId = createNamedCheckId('list', name);
     const previousNetworks = previous.get(name) ?? [];
-    const keepPrevious = (reason: string): void => {
+    const keepPrevious = (reason: string, hint = 'Check the job that downloads this blocklist.'): void => {
       refused.set(name, previousNetworks);
       const kept =
         previousNetworks.length === 0
           ? 'this list blocks no addresses'
           : `keeping its ${previousNetworks.length} previous entries`;
-      findings.push(errorFinding(checkId, `${reason}: ${kept}`, 'Check the job that downloads this blocklist.'));
+      findings.push(errorFinding(checkId, `${reason}: ${kept}`, hint));
     };
     try {
       const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
@@ -87,7 +88,9 @@ export async function refreshBlocklists(
         );
       }
     } catch (error) {
-      keepPrevious(error instanceof Error ? error.message : 'cannot be read');
+      // A new download does not fix a mistake in the settings.
+      const hint = isQuorateError(error, 'usage') ? error.hint : undefined;
+      keepPrevious(error instanceof Error ? error.message : 'cannot be read', hint);
     }
   }
   return { refused, findings };

@@ -19,13 +19,14 @@ const IPV4_TUNNEL_RANGES = [
 /**
  * Lists the networks of the blocked countries, from a database in MaxMind's format (GeoLite2 Country, DB-IP). An
  * address without a country is never blocked.
- * @throws QuorateError `file-invalid` if the file is not such a database, or has no countries.
+ * @throws QuorateError `file-invalid` if the file is not such a database, or has no countries; `usage` as
+ * `assertCountryCodesUsable`.
  */
 export function listBlockedCountryNetworks(database: Uint8Array, { codes, refused }: Countries): readonly string[] {
   const networks: string[] = [];
+  const knownCodes = new Set<string>();
   try {
     const reader = new Reader<CountryResponse>(Buffer.from(database));
-    const knownCodes = new Set<string>();
     for (const space of reader.metadata.ipVersion === 6 ? [V4, V6] : [V4]) {
       for (let position: bigint = space.first; position < space.end;) {
         const tunnelRange =
@@ -45,12 +46,39 @@ export function listBlockedCountryNetworks(database: Uint8Array, { codes, refuse
         position = (position / size + 1n) * size;
       }
     }
-    if (knownCodes.size > 0) return networks;
   } catch {
     // The library's errors refer to positions in the file, so report a general error below.
+    knownCodes.clear();
   }
-  throw new QuorateError('file-invalid', 'the file is not a MaxMind country database (.mmdb)');
+  if (knownCodes.size === 0)
+    throw new QuorateError('file-invalid', 'the file is not a MaxMind country database (.mmdb)');
+  assertCountryCodesUsable({ codes, refused }, knownCodes);
+  return networks;
 }
+
+/**
+ * A real country may be missing from the database, because some have no networks.
+ * @throws QuorateError `usage` for any other missing code, or if no allowed country is in the database.
+ */
+function assertCountryCodesUsable({ codes, refused }: Countries, knownCodes: ReadonlySet<string>): void {
+  const hint = 'Correct refuse.countries in quorate.yaml. Use ISO 3166 codes, such as GB for the United Kingdom.';
+  const missing = [...codes].filter((code) => !knownCodes.has(code));
+  const unknown = missing.filter((code) => !isCountryCode(code));
+  if (unknown.length > 0) throw new QuorateError('usage', `unknown country code ${unknown.join(', ')}`, { hint });
+  if (refused === 'others' && missing.length === codes.size) {
+    const text = `would block every country, because the database has no networks for ${missing.join(', ')}`;
+    throw new QuorateError('usage', text, { hint });
+  }
+}
+
+/** Regions that `Intl` names, but that are groups of countries, placeholders or reserved by ISO 3166. */
+const NON_COUNTRY_REGIONS = new Set('AC CP CQ DG EA EU EZ IC QO TA UN XA XB ZZ'.split(' '));
+
+const isCountryCode = (code: string): boolean =>
+  !NON_COUNTRY_REGIONS.has(code) &&
+  new Intl.DisplayNames('en', { type: 'region', fallback: 'none' }).of(code) !== undefined &&
+  // `Intl` also names aliases such as UK, which databases do not use.
+  new Intl.Locale(`und-${code}`).region === code;
 
 function formatIpv4(address: bigint): string {
   const number = Number(address);

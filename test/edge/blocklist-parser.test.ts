@@ -61,6 +61,24 @@ describe('a database of countries', () => {
     expect(listBlockedCountryNetworks(database, { codes: new Set(codes), refused })).toEqual(networks);
   });
 
+  it.each([
+    ['others', ['UK'], 'UK'],
+    ['others', ['DE', 'EU'], 'EU'],
+    ['these', ['UK', 'FR', 'JJ'], 'UK, JJ'],
+  ] as const)('rejects codes that are not countries, for %s: %j', (refused, codes, named) => {
+    expect(() => listBlockedCountryNetworks(database, { codes: new Set(codes), refused })).toThrow(
+      `unknown country code ${named}`,
+    );
+  });
+
+  it('accepts a country without networks, unless every country would be blocked', () => {
+    const list = (refused: 'these' | 'others', ...codes: readonly string[]): readonly string[] =>
+      listBlockedCountryNetworks(database, { codes: new Set(codes), refused });
+    expect(list('these', 'FR', 'BV')).toEqual(list('these', 'FR'));
+    expect(list('others', 'DE', 'BV')).toEqual(list('others', 'DE'));
+    expect(() => list('others', 'BV')).toThrow('would block every country');
+  });
+
   it('is refused where it is none, or is cut off', async () => {
     const ask = (bytes: Uint8Array) => () =>
       listBlockedCountryNetworks(bytes, { codes: new Set(['DE']), refused: 'others' });
