@@ -39,16 +39,18 @@ interface CertificateRoleContext {
 }
 
 /**
- * Creates a client for a cert role's API keys. Returns undefined if the role does not exist, cannot be read, or does
- * not use certificates that quorate issues.
+ * Creates a client for a cert role's API keys. Returns undefined if the role does not exist, or does not use
+ * certificates that quorate issues.
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function createCertificateApiKeyClient(
   session: ClusterSession,
   at: AuthRoleRef,
 ): Promise<RoleApiKeyClient | undefined> {
-  const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
-  if (reply.status !== 200) return undefined;
+  const [method, path] = apiCall('readCertRole', { mount_point: at.mount, role_name: at.role });
+  const reply = await session.request(method, path);
+  if (reply.status === 404) return undefined;
+  if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply);
   const authRole = getResponseData(reply);
   const [engine, signing, mark] = ['allowed_organizational_units', 'token_policies', 'allowed_uri_sans'].map(
     (field) => {

@@ -28,7 +28,12 @@ export async function openApiKeyClientForRole(
     return await createSecretIdApiKeyClient(session, { mount: mount ?? 'approle', role });
   } catch (error) {
     if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
-    const certificates = await createCertificateApiKeyClient(session, { mount: mount ?? 'cert', role });
+    const certificates = await createCertificateApiKeyClient(session, { mount: mount ?? 'cert', role }).catch(
+      (certError: unknown) => {
+        // A token for an AppRole's keys may not read cert roles, so this denial would hide the actual error.
+        throw isQuorateError(certError, 'denied') ? error : certError;
+      },
+    );
     if (certificates !== undefined) return certificates;
     throw error;
   }

@@ -61,8 +61,6 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
     } else if (mountInfo?.type === 'cert') {
       const path = listPath('listCertRoles', { mount_point: mount });
       for (const role of await session.list(path)) {
-        // Fail if the token may not read the role, which would otherwise appear to have no keys.
-        await session.read(`${path}/${role}`);
         add(`${path}/${role}`, (await (await createCertificateApiKeyClient(session, { mount, role }))?.list()) ?? []);
       }
     }

@@ -162,6 +162,19 @@ describe(`keys that are client certificates, on ${SERVER}`, () => {
     expect([soon.status, soon.stdout]).toEqual([5, expect.stringContaining('erin')]);
   });
 
+  it.each([
+    [403, 'denied'],
+    [500, 'server-error'],
+  ])('are not left out of the list if reading their role fails with %i', async (status, code) => {
+    const { accessAs, live } = await shared();
+    const wire = await startCuttingProxy(live.cluster, 0, (request) =>
+      request === 'GET auth/cert/certs/billing' ? { kind: 'instead', status, body: { errors: ['no'] } } : undefined,
+    );
+    const ended = await accessAs({ BAO_ADDR: wire.address }, 'key', 'list');
+    expect(ended.stderr).toContain('auth/cert/certs/billing');
+    expect(errorCode(ended), ended.stderr).toBe(code);
+  });
+
   it('are one, also where the reply was lost', async () => {
     const { accessAs, live } = await shared();
     const wire = await startCuttingProxy(live.cluster);
