@@ -9,9 +9,9 @@ import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { checkAuditLogClientAddress } from './audit-log.ts';
-import { describeHaproxyResponse, hasHttpStatus } from './haproxy-http-client.ts';
+import { describeHaproxyResponse, hasHttpStatus, isInconclusiveResponse } from './haproxy-http-client.ts';
 import { type EdgeProxyCheckContext, isRunningOnProxy, type ReachableHaproxyFrontend } from './proxy-check-context.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeProxyCheckReport } from './report.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, INCONCLUSIVE_PROBE_HINT, type EdgeProxyCheckReport } from './report.ts';
 
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
 const BOUND_TOKEN_CHECK = { code: 'bound-token', subject: 'bound token' };
@@ -158,6 +158,10 @@ async function checkAddresses(
   for (const route of samples) {
     const reply = await lookUpToken(route, foreignToken);
     if (hasHttpStatus(reply, 403)) continue;
+    if (isInconclusiveResponse(reply)) {
+      const message = `cannot test a bound token through ${route.client.name}: ${describeHaproxyResponse(reply)}`;
+      return [...findings, errorFinding(BOUND_TOKEN_CHECK, message, INCONCLUSIVE_PROBE_HINT)];
+    }
     const text = `a token bound to another network is not refused through ${route.client.name}: ${describeHaproxyResponse(reply)}`;
     return [...findings, errorFinding(BOUND_TOKEN_CHECK, text, HAPROXY_CONFIG_DRIFT_HINT)];
   }

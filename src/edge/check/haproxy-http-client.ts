@@ -115,6 +115,10 @@ export function describeHaproxyResponse(reply: VaultResponse | QuorateError): st
 export const hasHttpStatus = (reply: VaultResponse | QuorateError, status: number): boolean =>
   !(reply instanceof QuorateError) && reply.status === status;
 
+/** Reports whether a probe got no response, was rate-limited or found no available server, and so proves nothing. */
+export const isInconclusiveResponse = (reply: VaultResponse | QuorateError): boolean =>
+  reply instanceof QuorateError || [429, 502, 503, 504].includes(reply.status);
+
 /** Sanitises a peer name. `sanitiseServerText` alone would redact a long name that contains digits. */
 const cleanName = (text: string): string => (/^[\w.-]{1,64}$/.test(text) ? text : sanitiseServerText(text));
 

@@ -9,9 +9,14 @@ import { getVaultEnvVariableName } from '../../vault/cluster/detect-vault-or-bao
 import { type ProxyPathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
 import { formatHostPort } from '../proxy-topology.ts';
 import { probeTlsHandshake } from '../connection-probes.ts';
-import { describeHaproxyResponse, type HaproxyFrontendClient, hasHttpStatus } from './haproxy-http-client.ts';
+import {
+  describeHaproxyResponse,
+  type HaproxyFrontendClient,
+  hasHttpStatus,
+  isInconclusiveResponse,
+} from './haproxy-http-client.ts';
 import type { EdgeProxyCheckContext } from './proxy-check-context.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedProxyFeature } from './report.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, INCONCLUSIVE_PROBE_HINT, type UntestedProxyFeature } from './report.ts';
 import { findProxyHost, findRoutingProblem, type HaproxyRoutingReport } from './tcp-frontends.ts';
 import { createSelfSignedClientCertificate } from './untrusted-certificate.ts';
 
@@ -132,7 +137,7 @@ async function checkAllowedPaths(
       );
 }
 
-async function checkRefusedPaths(
+export async function checkRefusedPaths(
   client: HaproxyFrontendClient,
   { anyMethod, getOnly }: ProxyPathAllowlist,
   configured: readonly string[],
@@ -151,6 +156,11 @@ async function checkRefusedPaths(
   const passed: string[] = [];
   for (const { method, path, text } of probes) {
     const reply = await client.send(`${path}${INVALID_QUERY}`, { method });
+    if (reply instanceof QuorateError) {
+      if (passed.length > 0) break;
+      const message = `cannot test ${method} ${path}: ${reply.message}`;
+      return errorFinding(REFUSED_PATHS_CHECK, message, INCONCLUSIVE_PROBE_HINT);
+    }
     if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
   }
   return passed.length === 0
@@ -169,9 +179,13 @@ async function checkRefusedPaths(
  * Checks that a client cannot set Client-Cert. A server rejects a header that it cannot decode, so this request
  * succeeds only if the header does not reach it.
  */
-async function checkCertificateHeader(client: HaproxyFrontendClient): Promise<Finding> {
+export async function checkCertificateHeader(client: HaproxyFrontendClient): Promise<Finding> {
   const checkId = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
+  if (isInconclusiveResponse(reply)) {
+    const text = `cannot test the Client-Cert header: ${describeHaproxyResponse(reply)}`;
+    return errorFinding(checkId, text, INCONCLUSIVE_PROBE_HINT);
+  }
   return hasHttpStatus(reply, 200)
     ? okFinding(checkId, 'the servers ignore a Client-Cert header that the client sets')
     : errorFinding(

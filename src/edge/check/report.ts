@@ -13,5 +13,8 @@ export interface EdgeProxyCheckReport {
   readonly untested?: readonly UntestedProxyFeature[];
 }
 
+export const INCONCLUSIVE_PROBE_HINT =
+  'Check that HAProxy and the servers are responding and not rate-limiting this machine, then run the check again.';
+
 export const HAPROXY_CONFIG_DRIFT_HINT =
   'Compare the running haproxy.cfg and the listeners with the output of quorate deploy haproxy.';
