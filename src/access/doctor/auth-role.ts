@@ -83,6 +83,7 @@ export async function checkAuthRole(
     findings.push(warningFinding('login', `not tested: logging in requires ${credential}`, 'Provide one with --try.'));
   }
   const tokens = new TestTokenRevoker(session, key?.id ?? randomBytes(8).toString('hex'));
+  let lostToken: Finding | undefined;
   try {
     let accessor: string | undefined;
     if (loginMethod !== undefined && !isAborted()) {
@@ -98,6 +99,8 @@ export async function checkAuthRole(
           return [login.finding];
         })),
       );
+      // A token from a `--try` login has no marker, so the cleanup cannot find it.
+      if (key === undefined && tokens.hasLostResponses) lostToken = createLostTokenFinding(accessor !== undefined);
     }
     if (!isAborted()) {
       findings.push(
@@ -119,7 +122,7 @@ export async function checkAuthRole(
     }
   } finally {
     key?.secret.wipe();
-    findings.push(...(await revokeTestCredentials(keys, key, tokens)));
+    findings.push(...(await revokeTestCredentials(keys, key, tokens, lostToken)));
   }
   if (keys !== undefined && !isAborted()) {
     const own = keys;
@@ -176,11 +179,20 @@ async function createTestToken(
   );
 }
 
+/** Reports a token that cannot be revoked. A role that passed the login on a later attempt gets only a warning. */
+const createLostTokenFinding = (hasLoggedIn: boolean): Finding =>
+  (hasLoggedIn ? warningFinding : errorFinding)(
+    'end',
+    'a token from the --try login may still be valid: the outcome of a login request is unknown',
+    "Wait until the role's ttl has passed, or find the token's accessor in the audit log and revoke the token.",
+  );
+
 /** Revokes the key before the tokens, so that a login still in progress fails. */
 async function revokeTestCredentials(
   keys: RoleApiKeyClient | undefined,
   key: IssuedApiKey | undefined,
   tokens: TestTokenRevoker,
+  lostToken: Finding | undefined,
 ): Promise<readonly Finding[]> {
   const keyErrors = await runCheckReportingErrorsAsFindings('end', async () => {
     if (key !== undefined) await keys?.end(key.accessor);
@@ -190,7 +202,7 @@ async function revokeTestCredentials(
     await tokens.end();
     return [];
   });
-  const errors = [...keyErrors, ...tokenErrors];
+  const errors = [...keyErrors, ...tokenErrors, ...(lostToken === undefined ? [] : [lostToken])];
   return errors.length > 0
     ? errors
     : [okFinding('end', 'all test credentials are revoked, as confirmed by the server')];

@@ -59,7 +59,10 @@ export async function testRoleLogin(
     tokens.add(login.accessor);
     return { accessor: login.accessor, finding: okFinding('login', `${what} can log in from this machine`) };
   } catch (error) {
-    if (isQuorateError(error) && !isNoResponseError(error)) tokens.refused();
+    // A token may exist despite a gateway's error or an unreadable response.
+    const isOutcomeUnknown =
+      isNoResponseError(error) || isQuorateError(error, 'server-error') || isQuorateError(error, 'server-response');
+    if (isQuorateError(error) && !isOutcomeUnknown) tokens.refused();
     throw error;
   }
 }

@@ -60,8 +60,10 @@ const createCertFileLoginAttempt =
 const createJwtLoginAttempt =
   (auth: AuthMethodSettings<'jwt'>, env: Environment, isBound: boolean): TestLoginMethod['attempt'] =>
   async (peer, options) => {
+    // The clock check after a rejected JWT creates no token, so it must not count as a login request.
+    const loginPeer = { ...peer, health: () => peer.health() };
     try {
-      return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...NO_RETRY });
+      return await loginWithJwt(loginPeer, auth, { env, home: '' }, { ...options, ...NO_RETRY });
     } catch (error) {
       // Servers report a disallowed network only as a plain 403.
       if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';

@@ -39,7 +39,13 @@ export class TestTokenRevoker {
 
   /** Records that the server rejected a request, which therefore created no token. */
   refused(): void {
-    this.#sentCount -= 1;
+    // A login can also fail before its request is sent.
+    if (this.hasLostResponses) this.#sentCount -= 1;
+  }
+
+  /** Whether a request may have created a token whose accessor is not known. */
+  get hasLostResponses(): boolean {
+    return this.#sentCount > this.#accessors.size;
   }
 
   /**
@@ -48,7 +54,7 @@ export class TestTokenRevoker {
    * @throws QuorateError `denied`, `server-error`; `lease-unrevoked` if one remains valid.
    */
   async end(): Promise<number> {
-    if (this.#sentCount > this.#accessors.size) for (const one of await this.#findLostTokens()) this.add(one);
+    if (this.hasLostResponses) for (const one of await this.#findLostTokens()) this.add(one);
     for (const accessor of this.#accessors) {
       const [method, path] = apiCall('tokenRevokeAccessor');
       const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });

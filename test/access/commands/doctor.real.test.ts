@@ -149,6 +149,27 @@ describe(`access doctor on ${SERVER}`, () => {
     }
   });
 
+  it('reports the token of a --try login whose response was lost', async () => {
+    const { accessAs, asRoot, live } = await shared();
+    const wire = await startCuttingProxy(live.cluster);
+    const claims = { iss: 'https://ci.example', sub: 'a', repository: 'example/app', aud: 'vault' };
+    const doctor = (jwt: string): Promise<Ended> =>
+      accessAs(
+        { BAO_ADDR: wire.address, JWT: jwt },
+        ...['doctor', 'build.yaml', 'job', '--format', 'json', '--try', 'jwt,role=job,variable=JWT'],
+      );
+    const before = await alive();
+    void wire.cut({ method: 'POST', path: 'auth/jwt/login', fault: { kind: 'before-reply' } });
+    const ended = await doctor(issuer.token(claims));
+    const left = (await alive()).filter((one) => !before.includes(one));
+    for (const accessor of left) await asRoot('POST', 'auth/token/revoke-accessor', { accessor });
+    expect(left).toHaveLength(1);
+    expect([ended.status, faultsOf(ended)]).toEqual([5, ['job fault login', 'job fault end']]);
+    expect(textsOf(ended, 'end')[0]).toContain('may still be valid');
+    // A rejected login creates no token.
+    expect(faultsOf(await doctor(issuer.token({ ...claims, exp: 1000 })))).toEqual(['job fault login']);
+  });
+
   it('finds what somebody changed', async () => {
     const { access, asRoot } = await shared();
     const policy = 'path "kv/data/build/*" {\n  capabilities = ["read", "update"]\n}\n';
