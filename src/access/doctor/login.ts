@@ -9,6 +9,7 @@ import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
 import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
+import { createExpectedDenialFinding, evaluateLoginDenial, isPermissionDenied } from './login-denial.ts';
 import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {
@@ -18,10 +19,13 @@ interface LoginTestResult {
 }
 
 /**
- * A login attempt. Returns `elsewhere` if the server denies it as it would for a machine outside the role's networks,
- * and `unseen` if the client certificate does not reach the server.
+ * A login attempt. Returns `elsewhere` if the server says that this machine is outside the role's networks, `denied` if
+ * the server denies it without a reason, and `unseen` if the client certificate does not reach the server.
  */
-type LoginAttempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
+type LoginAttempt = (
+  peer: Peer,
+  options: VaultRequestOptions,
+) => Promise<LoginResult | 'elsewhere' | 'denied' | 'unseen'>;
 
 /** A way to log in to an existing role. */
 export interface TestLoginMethod {
@@ -50,8 +54,11 @@ export async function testRoleLogin(
     }
     if (login === 'elsewhere') {
       tokens.refused();
-      const text = `login from this machine denied, as expected: the role is restricted to ${networks.join(', ')}`;
-      return { finding: okFinding('login', text) };
+      return { finding: createExpectedDenialFinding(networks) };
+    }
+    if (login === 'denied') {
+      tokens.refused();
+      return { finding: await evaluateLoginDenial(peer.settings, networks) };
     }
     login.session.close();
     if (login.accessor === undefined)
@@ -125,8 +132,7 @@ export const createCertLoginAttempt =
       });
     } catch (error) {
       if (outcome.isUnseen) return 'unseen';
-      // Servers report a disallowed network only as a plain 403.
-      if (isQuorateError(error, 'denied')) return 'elsewhere';
+      if (isPermissionDenied(error)) return 'denied';
       throw error;
     } finally {
       certPeer.close();

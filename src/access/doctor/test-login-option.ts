@@ -1,9 +1,10 @@
 import { type AuthMethodSettings, parseLoginOption } from '../../config/auth-methods.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { QuorateError } from '../../core/errors.ts';
 import { loginWithJwt } from '../../vault/auth/jwt.ts';
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
+import { isPermissionDenied } from './login-denial.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
 const HINT =
@@ -65,8 +66,7 @@ const createJwtLoginAttempt =
     try {
       return await loginWithJwt(loginPeer, auth, { env, home: '' }, { ...options, ...NO_RETRY });
     } catch (error) {
-      // Servers report a disallowed network only as a plain 403.
-      if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';
+      if (isBound && isPermissionDenied(error)) return 'denied';
       throw error;
     }
   };

@@ -217,6 +217,28 @@ describe(`access doctor on ${SERVER}`, () => {
     expect(ended.stdout).toContain('the secrets are at shop/data/app');
   });
 
+  it.each([
+    ['inside', ['127.0.0.0/24'], ['permission denied']],
+    ['outside', BUILD.network, []],
+  ])("does not expect every 403 from %s a role's networks", async (_where, network, errors) => {
+    const { access, accessAs, live, write } = await shared();
+    const roles = SETUP.roles.slice(2).map((one) => ({ ...one, name: `bound-${one.name}`, network }));
+    await write('bound.yaml', { ...BUILD, name: 'bound', roles });
+    expect((await access('setup', 'bound.yaml', '--yes')).status).toBe(0);
+    const wire = await startCuttingProxy(live.cluster, 0, (request) =>
+      request.endsWith('/login') ? { kind: 'instead', status: 403, body: { errors } } : undefined,
+    );
+    const ended = await accessAs(
+      { BAO_ADDR: wire.address, JWT: issuer.token({}) },
+      ...['doctor', 'bound.yaml', '--format', 'json', '--try', 'jwt,role=bound-job,variable=JWT'],
+      ...['--try', 'cert,role=bound-billing,certificate=billing.pem,key=billing.key'],
+    );
+    expect([ended.status, faultsOf(ended)], ended.stdout).toEqual([
+      5,
+      ['bound-billing fault login', 'bound-job fault login'],
+    ]);
+  });
+
   it('leaves nothing behind where each reply was lost', async () => {
     const { accessAs, live } = await shared();
     const wire = await startCuttingProxy(live.cluster);

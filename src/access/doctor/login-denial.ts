@@ -1,0 +1,60 @@
+import { BlockList, connect, isIP, isIPv6 } from 'node:net';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
+import { isQuorateError } from '../../core/errors.ts';
+import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
+import { parseServerAddress } from '../../vault/http/address.ts';
+
+const CONNECT_TIMEOUT_MS = 3000;
+
+/** Reports whether a login got the server's own 403, its only response to a disallowed network for cert and JWT roles. */
+export const isPermissionDenied = (error: unknown): boolean =>
+  isQuorateError(error, 'denied') && error.message.includes('permission denied');
+
+export const createExpectedDenialFinding = (networks: readonly string[]): Finding =>
+  okFinding('login', `login from this machine denied, as expected: the role is restricted to ${networks.join(', ')}`);
+
+/** Evaluates a denial that gives no reason. It is expected only if this machine is outside the role's networks. */
+export async function evaluateLoginDenial(settings: PeerSettings, networks: readonly string[]): Promise<Finding> {
+  const hint = "Check the reason for the denial, and the client's address, in the server's audit log.";
+  if (networks.length === 0) return errorFinding('login', 'login denied, although the role allows all networks', hint);
+  const address = await findSourceAddress(settings);
+  if (address === undefined) {
+    const text = "not tested: login denied, and it is unknown whether this machine is in the role's networks";
+    return warningFinding('login', text, hint);
+  }
+  return networks.some((network) => isInNetwork(address, network))
+    ? errorFinding('login', `login denied, although this machine's address ${address} is in the role's networks`, hint)
+    : createExpectedDenialFinding(networks);
+}
+
+/** Returns the address from which this machine connects to a peer, or undefined without a direct TCP connection. */
+async function findSourceAddress({ address, pod, proxy }: PeerSettings): Promise<string | undefined> {
+  const { kind, host, port } = parseServerAddress(address);
+  if (kind === 'unix' || pod !== undefined || proxy !== undefined) return undefined;
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS });
+    const finish = (source?: string): void => {
+      socket.destroy();
+      resolve(source);
+    };
+    socket.once('connect', () => {
+      finish(socket.localAddress);
+    });
+    for (const event of ['error', 'timeout']) {
+      socket.once(event, () => {
+        finish();
+      });
+    }
+  });
+}
+
+/** @param network a CIDR block, or a single address, which servers return without a prefix length. */
+function isInNetwork(address: string, network: string): boolean {
+  const getFamily = (one: string): 'ipv4' | 'ipv6' => (isIPv6(one) ? 'ipv6' : 'ipv4');
+  const [base = '', length] = network.split('/');
+  if (isIP(base) === 0) return false;
+  const list = new BlockList();
+  if (length === undefined) list.addAddress(base, getFamily(base));
+  else list.addSubnet(base, Number(length), getFamily(base));
+  return list.check(address, getFamily(address));
+}
