@@ -7,7 +7,7 @@ import { acceptFailedCheckOptions, remoteFolderOption, parseNameAndKeyFileOption
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askWhetherCustodiansAreRemote, remoteCustodiansOption } from './remote-custodians-option.ts';
-import { assertNoOptionsWithScript } from './script-options.ts';
+import { warnAboutOptionsWithScript } from './script-options.ts';
 
 const options = {
   'cluster': { value: 'NAME', description: 'the cluster in quorate.yaml' },
@@ -64,7 +64,12 @@ export const command = defineCommand({
         hint: 'Set remote-custodians to true or false in the ceremony script.',
       });
     }
-    assertNoOptionsWithScript(file, values, ['custodian', 'threshold', 'administrator', 'insecure-plain-shares']);
+    warnAboutOptionsWithScript(context, file, values, [
+      'custodian',
+      'threshold',
+      'administrator',
+      'insecure-plain-shares',
+    ]);
     const { cluster: clusterOption, namespace } = values;
     const choice = omitUndefined({ cluster: clusterOption, namespace });
     const script =

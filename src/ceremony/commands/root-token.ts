@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
-import { assertNoOptionsWithScript } from './script-options.ts';
+import { warnAboutOptionsWithScript } from './script-options.ts';
 
 /**
  * `quorate root-token`: generates a root token from a quorum of shares, runs one plan, and always revokes the token.
@@ -41,7 +41,7 @@ export const command = defineCommand({
         hint: 'Recommended: run `quorate ceremony new root-token` to create a ceremony script, then edit and review it.',
       });
     }
-    assertNoOptionsWithScript(file, values, ['unlisted-share']);
+    warnAboutOptionsWithScript(context, file, values, ['unlisted-share']);
     const actions = planFile === undefined ? [] : await readPlan(resolve(context.cwd, planFile));
     return runCeremonyCommand(context, 'root-token', values, {
       file,

@@ -2,7 +2,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { parseNameAndKeyFileOption } from '../cli/common-options.ts';
 import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
-import { assertNoOptionsWithScript } from './script-options.ts';
+import { warnAboutOptionsWithScript } from './script-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
 
 /** The options of both rotations that issue shares. */
@@ -28,7 +28,7 @@ export async function runRotationCommand(
   values: Values,
   file: string | undefined,
 ): Promise<undefined> {
-  assertNoOptionsWithScript(file, values, ['custodian', 'threshold', 'auto-unseal']);
+  warnAboutOptionsWithScript(context, file, values, ['custodian', 'threshold', 'auto-unseal']);
   if (file !== undefined) return runCeremonyCommand(context, verb, values, { file, flags: () => ({}) });
   const { custodian: custodianFlags = [], threshold } = values;
   if (values['auto-unseal'] === true) {

@@ -1,17 +1,17 @@
-import { QuorateError } from '../../core/errors.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 
 /**
- * Refuses options that only apply to a generated script, because a script file would silently override them.
- * @throws QuorateError `usage`.
+ * Warns about options that only apply to a generated script, because a script file overrides them. This is not an
+ * error, so that command lines that repeat the script's settings keep working.
  */
-export function assertNoOptionsWithScript<V extends object>(
+export function warnAboutOptionsWithScript<V extends object>(
+  { output }: Pick<CommandContext, 'output'>,
   file: string | undefined,
   values: V,
   names: readonly (keyof V & string)[],
 ): void {
-  const name = names.find((one) => values[one] !== undefined);
-  if (file === undefined || name === undefined) return;
-  throw new QuorateError('usage', `--${name} cannot be used with a ceremony script`, {
-    hint: 'Put the setting in the ceremony script, so that it is reviewed.',
-  });
+  if (file === undefined) return;
+  for (const name of names.filter((one) => values[one] !== undefined)) {
+    output.warn(`--${name} is ignored: set it in the ceremony script`);
+  }
 }

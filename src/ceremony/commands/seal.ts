@@ -1,6 +1,6 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
-import { assertNoOptionsWithScript } from './script-options.ts';
+import { warnAboutOptionsWithScript } from './script-options.ts';
 
 /** `quorate seal`: checks that a quorum of shares is available to unseal again, then seals every peer. */
 export const command = defineCommand({
@@ -23,7 +23,7 @@ export const command = defineCommand({
     },
   ],
   run(context, values, [file]) {
-    assertNoOptionsWithScript(file, values, ['without-quorum']);
+    warnAboutOptionsWithScript(context, file, values, ['without-quorum']);
     return runCeremonyCommand(context, 'seal', values, {
       file,
       flags: (cluster) => ({ 'title': `Seal of ${cluster}`, 'without-quorum': values['without-quorum'] ?? false }),

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { command as init } from '../../../src/ceremony/commands/init.ts';
 import { command as rootToken } from '../../../src/ceremony/commands/root-token.ts';
 import { command as rotateRecoveryKey } from '../../../src/ceremony/commands/rotate-recovery-key.ts';
@@ -21,9 +21,12 @@ it.each([
   ['init', 'insecure-plain-shares', true],
   ['rootToken', 'unlisted-share', true],
   ['seal', 'without-quorum', true],
-] as const)('%s refuses --%s with a script, which would override it', async (name, option, value) => {
+] as const)('%s warns that a script overrides --%s', async (name, option, value) => {
   const { context } = capture(temporary());
   const run = (values: object) => codeOf(() => commands[name].run(context, values as never, ['script.yaml']));
-  expect(await run({ [option]: value })).toBe('usage');
+  const warn = vi.spyOn(context.output, 'warn');
   expect(await run({})).toBe('file-missing');
+  expect(warn).not.toHaveBeenCalled();
+  expect(await run({ [option]: value })).toBe('file-missing');
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(`--${option} is ignored`));
 });
