@@ -23,7 +23,7 @@ it.each([
   ['seal', 'without-quorum', true],
 ] as const)('%s warns that a script overrides --%s', async (name, option, value) => {
   const { context } = capture(temporary());
-  const run = (values: object) => codeOf(() => commands[name].run(context, values as never, ['script.yaml']));
+  const run = (values: object) => codeOf(() => commands[name].run(context, values, ['script.yaml']));
   const warn = vi.spyOn(context.output, 'warn');
   expect(await run({})).toBe('file-missing');
   expect(warn).not.toHaveBeenCalled();

@@ -35,7 +35,8 @@ it.each([
     [{ mount: 'ssh', role: 'admin', settings: new Map() }],
     {
       run: (() => Promise.resolve({ stdout })) as unknown as SubprocessRunner,
-      agent: () => Promise.resolve({ socket: 'agent', stop: () => Promise.resolve(true) } as PrivateSshAgent),
+      agent: () =>
+        Promise.resolve({ socket: 'agent', stop: () => Promise.resolve(true) } as unknown as PrivateSshAgent),
     },
     { login: { session }, idempotencyKey: 'job' } as unknown as CredentialProviderContext,
   );

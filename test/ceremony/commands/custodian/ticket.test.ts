@@ -52,8 +52,8 @@ async function prepare(failing?: RegExp, status = 403) {
   const environment = { cluster, signal: context.signal, login: () => Promise.resolve(session) };
   return {
     lines,
-    end: () => command.run({ ...context, ...access } as never, { end: true } as never, [folder]),
-    complete: () => revokeManuallyIssuedCustodianTokens({ output }, environment as never, folder),
+    end: () => command.run({ ...context, ...access } as never, { end: true }, [folder]),
+    complete: () => revokeManuallyIssuedCustodianTokens({ output }, environment, folder),
     hasPolicy: async () => (await root.read(POLICY)) !== null,
     hasAutomaticTicket: () => servers.storage.refusal(token, 'GET', 'auth/token/lookup-self', false) === undefined,
   };
