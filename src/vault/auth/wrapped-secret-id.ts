@@ -5,7 +5,7 @@ import { findNoActiveNodeError } from './login-request.ts';
 import type { VaultRequestOptions, Peer, VaultResponse } from '../cluster/peer.ts';
 import { unwrapResponseData } from '../responses/parse.ts';
 import { Secret } from '../../core/secret.ts';
-import { toResponseError } from '../responses/errors.ts';
+import { toResponseError, isWrappingTokenRejected } from '../responses/errors.ts';
 
 const LOOKUP = endpointPath('lookUpWrappingToken');
 const UNWRAP = endpointPath('unwrap');
@@ -64,10 +64,6 @@ async function unwrap(
     });
   }
 }
-
-/** Whether the server itself rejected the wrapping token. A proxy's denial has no error text. */
-const isWrappingTokenRejected = ({ status, errors }: VaultResponse): boolean =>
-  (status === 400 || status === 403) && errors.length > 0;
 
 /** Converts a failure that says nothing about the wrapping token. */
 function toWrappingRequestError(peer: Peer, path: string, response: VaultResponse): QuorateError {

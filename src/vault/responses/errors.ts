@@ -87,3 +87,7 @@ export function toResponseError(
 export function isUnmountedPathResponse({ status, errors }: ErrorResponse): boolean {
   return status === 404 && errors.some((line) => line.includes('no handler for route'));
 }
+
+/** Whether the server itself rejected a wrapping token. A proxy's denial has no error text. */
+export const isWrappingTokenRejected = ({ status, errors }: VaultResponse): boolean =>
+  (status === 400 || status === 403) && errors.length > 0;

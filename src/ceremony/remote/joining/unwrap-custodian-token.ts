@@ -4,7 +4,7 @@ import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
 import type { Peer, VaultResponse } from '../../../vault/cluster/peer.ts';
-import { toResponseError } from '../../../vault/responses/errors.ts';
+import { toResponseError, isWrappingTokenRejected } from '../../../vault/responses/errors.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import {
   decodePasteableMessage,
@@ -135,9 +135,8 @@ async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret
  * has no error text, is not evidence of theft.
  */
 function assertTokenWasEvaluated(peer: Peer, request: string, response: VaultResponse): void {
-  const { status, errors } = response;
-  const isRejected = (status === 400 || status === 403) && errors.length > 0;
-  if (status !== 200 && !isRejected) throw toResponseError(peer.name, request, response);
+  if (response.status !== 200 && !isWrappingTokenRejected(response))
+    throw toResponseError(peer.name, request, response);
 }
 
 function createTicketUnwrapError(why: string): QuorateError {
