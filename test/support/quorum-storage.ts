@@ -116,7 +116,7 @@ export class QuorumStorage {
     const [, role] = SECRET_ID.exec(path) ?? [];
     if (role !== undefined) return this.#secretId(method, path.slice(role.length + 1), role, body);
     if (method === 'DELETE') this.#stored.delete(path);
-    if (method === 'POST') {
+    if (method === 'POST' || method === 'PUT') {
       if (String(body['policy']).endsWith('{')) return no(400, 'failed to parse policy');
       this.#stored.set(path, body);
     }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
-import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { isQuorateError, rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
@@ -8,6 +8,13 @@ import { writeSetupAnnouncement } from '../../vault/setup/setup-announcements.ts
 import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { getRequestedKeyOperationKind } from './custodian-task.ts';
+import {
+  buildRevocationMarkerName,
+  buildTicketNamePrefix,
+  buildTicketPolicyName,
+  findCurrentTicketGeneration,
+  hasAclPolicy,
+} from './custodian-token-policy-names.ts';
 import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts';
 
 /**
@@ -22,6 +29,8 @@ import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts'
 interface TicketOptions {
   readonly ceremony: string;
   readonly holder: string;
+  /** The name that `writeCustodianTokenPolicy` returned. */
+  readonly policy: string;
   /** The networks from which the ticket may be used. */
   readonly cidrs: readonly string[];
   /** The ticket's TTL in seconds. `wrapTtl` is that of its wrapping token. */
@@ -60,9 +69,11 @@ export const createCustodianTokenIssuer = (session: PeerSession, folder: string)
 /** A denied request also consumes a use (OpenBao 2.7.2), and a phase takes about six requests. */
 const MAX_TICKET_USES = 200;
 
-const policyName = (ceremony: string): string => `quorate-ticket-${ceremony}`;
+const TICKET_POLICY_HINT =
+  "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.";
+
 export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
-  `quorate-ticket-${ceremony}-${toAsciiRoleName(holder)}`;
+  `${buildTicketNamePrefix(ceremony)}-${toAsciiRoleName(holder)}`;
 
 /**
  * Converts a holder's name for use in a token role name, which must be ASCII (OpenBao 2.7.2: 404 `unsupported path`
@@ -89,9 +100,9 @@ export function renderCustodianTokenPolicy(
   endpoint = '',
 ): string {
   const rules = invitation === undefined ? [] : buildTicketRules(invitation, home, endpoint);
-  const scope = invitation === undefined ? 'nothing yet' : `step ${invitation.step.id}`;
+  const scope = invitation === undefined ? 'no access yet' : `step ${invitation.step.id}`;
   return [
-    `# Tickets of custodians in ${ceremony}: ${scope}. Written by quorate, and deleted at the end.`,
+    `# Custodian tokens for the ceremony ${ceremony}: ${scope}. quorate deletes this policy after the ceremony.`,
     ...rules,
   ].join('\n');
 }
@@ -193,15 +204,21 @@ export async function restrictCustodianTokensToCurrentOperation(
   home: string,
 ): Promise<boolean | undefined> {
   const { ceremony } = invitation;
-  const response = await issuer.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
-  if (response.status === 403) return undefined;
-  if (response.status === 404) return false;
-  await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
+  let generation: number;
+  try {
+    generation = await findCurrentTicketGeneration(issuer.session, ceremony);
+    if (!(await hasAclPolicy(issuer.session, buildTicketPolicyName(ceremony, generation)))) return false;
+  } catch (error) {
+    if (isQuorateError(error, 'denied')) return undefined;
+    throw error;
+  }
+  await writePolicyOfGeneration(issuer, { ceremony, generation }, invitation, home);
   return true;
 }
 
 /**
- * Writes the tickets' policy and reads it back.
+ * Writes the policy of the tickets that have not been revoked.
+ * @returns the policy's name.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
 export async function writeCustodianTokenPolicy(
@@ -209,21 +226,54 @@ export async function writeCustodianTokenPolicy(
   ceremony: string,
   invitation: CeremonyInvitation | undefined,
   home: string,
+): Promise<string> {
+  const generation = await findCurrentTicketGeneration(issuer.session, ceremony).catch(addTicketPolicyHint);
+  await writePolicyOfGeneration(issuer, { ceremony, generation }, invitation, home);
+  return buildTicketPolicyName(ceremony, generation);
+}
+
+async function writePolicyOfGeneration(
+  issuer: CustodianTokenIssuer,
+  { ceremony, generation }: { readonly ceremony: string; readonly generation: number },
+  invitation: CeremonyInvitation | undefined,
+  home: string,
 ): Promise<void> {
-  const name = policyName(ceremony);
-  const [method, path] = apiCall('putAclPolicy', { name });
   const { session } = issuer;
+  const name = buildTicketPolicyName(ceremony, generation);
   const purpose = invitation === undefined ? undefined : getRequestedKeyOperationKind(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
-  const policy = renderCustodianTokenPolicy(ceremony, invitation, home, endpoint);
+  await writeAclPolicy(issuer, name, renderCustodianTokenPolicy(ceremony, invitation, home, endpoint));
+  // A concurrent revocation writes its marker before it deletes the policy, so one of the two deletions comes last.
+  if (!(await hasAclPolicy(session, buildRevocationMarkerName(ceremony, generation)))) return;
+  await deleteAclPolicy(issuer, name);
+  throw new QuorateError('denied', "another command has just revoked the custodians' tokens for this ceremony", {
+    hint: 'Issue new tokens with quorate custodian ticket.',
+  });
+}
+
+async function writeAclPolicy(issuer: CustodianTokenIssuer, name: string, policy: string): Promise<void> {
+  const { session } = issuer;
+  const [method, path] = apiCall('putAclPolicy', { name });
   await issuer.announce([path]);
   await requestOrThrow(session, method, path, { policy });
   const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
   if (written?.policy === policy) return;
   throw new QuorateError(
     'server-response',
-    `the ACL policy for custodians' Vault tokens, as read back from ${session.peer.name}, differs from the one written`,
+    `the ACL policy ${name}, as read back from ${session.peer.name}, differs from the one written`,
   );
+}
+
+async function deleteAclPolicy(issuer: CustodianTokenIssuer, name: string): Promise<void> {
+  const { session } = issuer;
+  const [method, path] = apiCall('deleteAclPolicy', { name });
+  await issuer.announce([path]);
+  await requestOrThrow(session, method, path);
+  if (await hasAclPolicy(session, name))
+    throw new QuorateError(
+      'server-response',
+      `${session.peer.name} still has the ACL policy ${name} after deleting it`,
+    );
 }
 
 /**
@@ -236,12 +286,12 @@ export async function issueWrappedCustodianToken(
   options: TicketOptions,
 ): Promise<WrappedCustodianToken> {
   const { session } = issuer;
-  const { ceremony, holder, cidrs, ttl, wrapTtl } = options;
+  const { ceremony, holder, policy, cidrs, ttl, wrapTtl } = options;
   const role = buildCustodianTokenRoleName(ceremony, holder);
   const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
   await issuer.announce([rolePath]);
   await requestOrThrow(session, roleMethod, rolePath, {
-    allowed_policies: [policyName(ceremony)],
+    allowed_policies: [policy],
     token_no_default_policy: true,
     token_bound_cidrs: cidrs,
     token_explicit_max_ttl: ttl,
@@ -264,7 +314,7 @@ export async function issueWrappedCustodianToken(
   }
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = {
-    policies: [policyName(ceremony)],
+    policies: [policy],
     ttl: `${ttl}s`,
     display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
@@ -281,23 +331,33 @@ export async function issueWrappedCustodianToken(
 }
 
 /**
- * Disables all tickets of a ceremony by deleting their policy, and deletes their roles so that no more can be issued.
- * @returns false if the policy does not exist.
+ * Disables all tickets of a ceremony by deleting their policy, and deletes their roles.
+ * @param options.isCeremonyComplete if set, no ticket will be issued again, so no revocation marker is left.
+ * @returns false if the ceremony has no tickets' policy.
  * @throws QuorateError as `toResponseError`, also if the policy cannot be read.
  */
 export async function deleteCustodianTokenPolicyAndRoles(
   issuer: CustodianTokenIssuer,
   ceremony: string,
+  options: { readonly isCeremonyComplete: boolean },
 ): Promise<boolean> {
   const { session } = issuer;
-  const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
-  const response = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
-  if (response.status === 404) return false;
-  if (response.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, response);
-  await issuer.announce([path]);
-  await requestOrThrow(session, method, path);
+  const current = await findCurrentTicketGeneration(session, ceremony);
+  let hadPolicy = false;
+  // An earlier generation still has its policy if its revocation was interrupted.
+  for (let generation = current; generation >= 1; generation -= 1) {
+    const name = buildTicketPolicyName(ceremony, generation);
+    if (!(await hasAclPolicy(session, name))) continue;
+    hadPolicy = true;
+    if (generation === current && !options.isCeremonyComplete) {
+      const marker = `# Stops quorate from reusing the policy name ${name}, which revoked tokens refer to.`;
+      await writeAclPolicy(issuer, buildRevocationMarkerName(ceremony, generation), marker);
+    }
+    await deleteAclPolicy(issuer, name);
+  }
+  if (!hadPolicy) return false;
   const roles = (await session.list(listPath('listTokenRoles')))
-    .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
+    .filter((role) => role.startsWith(`${buildTicketNamePrefix(ceremony)}-`))
     .map((role) => deletePath('removeTokenRole', { role_name: role }));
   await issuer.announce(roles);
   for (const role of roles) await requestOrThrow(session, 'DELETE', role);
@@ -314,7 +374,10 @@ async function requestOrThrow(
   const response = await session.request(method, path, body, { wrapTtl });
   if (response.status < 300) return response;
   if (response.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, response);
-  throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
-    hint: "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.",
-  });
+  throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, { hint: TICKET_POLICY_HINT });
+}
+
+function addTicketPolicyHint(error: unknown): never {
+  if (!isQuorateError(error, 'denied')) throw error;
+  throw new QuorateError('denied', error.message, { hint: TICKET_POLICY_HINT });
 }

@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
@@ -6,8 +6,10 @@ import {
   renderWrappedCustodianToken,
 } from '../../../src/ceremony/remote/joining/unwrap-custodian-token.ts';
 import {
+  type CustodianTokenIssuer,
   deleteCustodianTokenPolicyAndRoles,
   issueWrappedCustodianToken,
+  restrictCustodianTokensToCurrentOperation,
   writeCustodianTokenPolicy,
 } from '../../../src/ceremony/remote/custodian-tokens.ts';
 import { Secret } from '../../../src/core/secret.ts';
@@ -15,6 +17,7 @@ import { peersOf } from '../../support/ceremony.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
+import { anInvitation } from './samples.ts';
 
 const CEREMONY = '2027-01-12-drill-19fe0c2d';
 
@@ -26,12 +29,12 @@ describe('tickets', () => {
     if (peer === undefined) throw new Error('no peer');
     const session = peer.session(Secret.fromText(live().rootToken));
     const login = { session, announce: () => Promise.resolve() };
-    await writeCustodianTokenPolicy(login, CEREMONY, undefined, '');
+    const policy = await writeCustodianTokenPolicy(login, CEREMONY, undefined, '');
     const folder = await temporaryFolder();
     const paths = new Set<string>();
     const holders = ["Alice O'Neil", 'Søren Ødegård', 'Sören Ødegård', 'Sven Ædegård', '王伟', '王芳', 'Œ'];
     for (const [index, holder] of holders.entries()) {
-      const terms = { ceremony: CEREMONY, holder, cidrs: ['127.0.0.1/32'], ttl: 600, wrapTtl: 600 };
+      const terms = { ceremony: CEREMONY, holder, policy, cidrs: ['127.0.0.1/32'], ttl: 600, wrapTtl: 600 };
       const ticket = await issueWrappedCustodianToken(login, terms);
       paths.add(ticket.path);
       const file = join(folder, `${index}.ticket`);
@@ -48,7 +51,90 @@ describe('tickets', () => {
     }
     expect(paths.size).toBe(holders.length);
     expect([...paths][0]).toBe(`auth/token/create/quorate-ticket-${CEREMONY}-alice-o-neil`);
-    expect(await deleteCustodianTokenPolicyAndRoles(login, CEREMONY)).toBe(true);
+    expect(await deleteCustodianTokenPolicyAndRoles(login, CEREMONY, { isCeremonyComplete: true })).toBe(true);
     expect(await session.list('auth/token/roles')).toEqual([]);
+    expect((await session.list('sys/policies/acl')).filter((name) => name.startsWith('quorate-ticket-'))).toEqual([]);
+  });
+});
+
+describe('a revoked ticket', () => {
+  const live = sharedCluster({ peers: 1 });
+  const inProgress = { isCeremonyComplete: false };
+
+  /** Returns an issuer with only the `ceremony-tickets` policy of the first release, which clusters still have. */
+  async function prepare(ceremony: string) {
+    const [peer] = peersOf(live().cluster);
+    if (peer === undefined) throw new Error('no peer');
+    const root = peer.session(Secret.fromText(live().rootToken));
+    const script = await readFile(join(import.meta.dirname, '../../released/ceremonies/init/script.yaml'), 'utf8');
+    const rules = script.split('\n').filter((line) => /path "(.*quorate-ticket-\*|auth\/token\/roles)"/.test(line));
+    await root.write('sys/policies/acl/ceremony-tickets', { policy: rules.join('\n') });
+    const created = await root.request('POST', 'auth/token/create', { policies: ['ceremony-tickets'] });
+    const session = peer.session(Secret.fromText(String(at(created.body, 'auth', 'client_token'))));
+    const issuer: CustodianTokenIssuer = { session, announce: () => Promise.resolve() };
+    const invitation = { ...anInvitation(), ceremony };
+    const statusPath = `${await peer.endpoint('rotate-root-key')}/init`;
+
+    /** Issues a ticket. @returns a function that reports whether the ticket may read the rotation's status. */
+    const issue = async (holder: string): Promise<() => Promise<boolean>> => {
+      const policy = await writeCustodianTokenPolicy(issuer, ceremony, invitation, '');
+      const terms = { ceremony, holder, policy, cidrs: ['127.0.0.1/32'], ttl: 600, wrapTtl: 600 };
+      const file = join(await temporaryFolder(), 'ticket');
+      await writeFile(file, renderWrappedCustodianToken(await issueWrappedCustodianToken(issuer, terms)), {
+        mode: 0o600,
+      });
+      const ticket = peer.session(await unwrapCustodianTokenFile(peer, file, { ceremony, custodian: holder }));
+      return async () => {
+        const { status } = await ticket.request('GET', statusPath);
+        expect([200, 403]).toContain(status);
+        return status === 200;
+      };
+    };
+    return { issuer, invitation, issue };
+  }
+
+  it('stays unusable when tickets are issued or updated afterwards', async () => {
+    const ceremony = '2027-01-12-drill-00000001';
+    const { issuer, invitation, issue } = await prepare(ceremony);
+    const revoked: (() => Promise<boolean>)[] = [];
+    for (let theft = 0; theft < 3; theft += 1) {
+      const [alice, bo] = [await issue('Alice'), await issue('Bo')];
+      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toBe(true);
+      expect([await alice(), await bo()]).toEqual([true, true]);
+      for (const works of revoked) expect(await works()).toBe(false);
+      expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress)).toBe(true);
+      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toBe(false);
+      revoked.push(alice, bo);
+    }
+    for (const works of revoked) expect(await works()).toBe(false);
+  });
+
+  it('stays unusable if the ceremony was updating its policy during the revocation', async () => {
+    const ceremony = '2027-01-12-drill-00000002';
+    const { issuer, invitation, issue } = await prepare(ceremony);
+    const works = await issue('Alice');
+    // The announcement comes after the check for the policy, and before the write.
+    let revocation: Promise<boolean> | undefined;
+    const announce = async (): Promise<void> => {
+      await (revocation ??= deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress));
+    };
+    expect(await codeOf(restrictCustodianTokensToCurrentOperation({ ...issuer, announce }, invitation, ''))).toBe(
+      'denied',
+    );
+    expect([await revocation, await works()]).toEqual([true, false]);
+  });
+
+  it('is revoked by the second attempt if the first was interrupted', async () => {
+    const ceremony = '2027-01-12-drill-00000003';
+    const { issuer, issue } = await prepare(ceremony);
+    const works = await issue('Alice');
+    const announce = ([path = '']: readonly string[]): Promise<void> =>
+      path.endsWith(ceremony) ? Promise.reject(new Error('killed')) : Promise.resolve();
+    await expect(deleteCustodianTokenPolicyAndRoles({ ...issuer, announce }, ceremony, inProgress)).rejects.toThrow(
+      'killed',
+    );
+    expect(await works()).toBe(true);
+    expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress)).toBe(true);
+    expect(await works()).toBe(false);
   });
 });

@@ -36,6 +36,7 @@ export async function revokeManuallyIssuedCustodianTokens(
       return deleteCustodianTokenPolicyAndRoles(
         createCustodianTokenIssuer(session.inNamespace(home), folder),
         opened.id,
+        { isCeremonyComplete: true },
       );
     });
     if (isRevoked) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");

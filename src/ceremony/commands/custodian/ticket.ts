@@ -71,7 +71,14 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [record = '']) {
-    const { ceremony, cluster: name, accessors } = await readCeremonySummary(resolve(context.cwd, record));
+    const summary = await readCeremonySummary(resolve(context.cwd, record));
+    const { ceremony, cluster: name } = summary;
+    // Writing the policy again would restore the access of the ceremony's earlier tickets.
+    if (summary.isComplete && values.end !== true) {
+      throw new QuorateError('usage', `the ceremony ${ceremony} is complete, so its custodians need no tokens`, {
+        hint: 'Pass the record of a ceremony that is in progress. quorate ceremony records lists them.',
+      });
+    }
     const invitation =
       values.remote === undefined
         ? undefined
@@ -97,7 +104,7 @@ export const command = defineCommand({
     };
     try {
       if (request !== undefined) await issueTicketFile(context, issuer, { ...request, ceremony, home }, invitation);
-      else if (values.end === true) await revokeAllTickets(context, issuer, ceremony, accessors);
+      else if (values.end === true) await revokeAllTickets(context, issuer, summary);
       else await bindAllTickets(context, issuer, { ceremony, home }, invitation);
     } finally {
       session.close();
@@ -139,6 +146,7 @@ function parseTicketRequest(values: Values): TicketRequest {
 interface CeremonySummary {
   readonly ceremony: string;
   readonly cluster: string;
+  readonly isComplete: boolean;
   /** The accessors of the automatically issued tickets. */
   readonly accessors: readonly string[];
 }
@@ -146,7 +154,8 @@ interface CeremonySummary {
 async function readCeremonySummary(path: string): Promise<CeremonySummary> {
   const { lines } = await readRecord((await locateRecord(path)).record);
   const { id, cluster } = getCeremonyOpenedEvent(lines);
-  return { ceremony: id, cluster, accessors: listCustodianTokenAccessors(lines) };
+  const isComplete = lines.at(-1)?.event === 'ceremony.closed';
+  return { ceremony: id, cluster, isComplete, accessors: listCustodianTokenAccessors(lines) };
 }
 
 /** Returns a ceremony's newest invitation in a folder, or undefined if there is none yet. */
@@ -169,9 +178,9 @@ async function issueTicketFile(
   const path = resolve(context.cwd, output);
   // Create the file first: a ticket that could not be saved would still be valid.
   await writeNewFileWithCallback(path, async (handle) => {
-    await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
+    const policy = await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
     const wrapTtl = Math.min(ttl, MAX_WRAP_TTL_MINUTES * 60);
-    const ticket = await issueWrappedCustodianToken(issuer, { ceremony, holder, cidrs, ttl, wrapTtl });
+    const ticket = await issueWrappedCustodianToken(issuer, { ceremony, holder, policy, cidrs, ttl, wrapTtl });
     await handle.writeFile(renderWrappedCustodianToken(ticket));
   });
   const file = formatRelativePath(context.cwd, path);
@@ -196,28 +205,29 @@ async function bindAllTickets(
     throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
   await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
-    `Custodian tickets of ${ceremony} can now submit shares in step ${invitation.step.id}.`,
+    `Unrevoked custodian tokens of ${ceremony} can now submit shares in step ${invitation.step.id}.`,
   ]);
 }
 
 async function revokeAllTickets(
   context: CommandContext,
   issuer: CustodianTokenIssuer,
-  ceremony: string,
-  accessors: readonly string[],
+  { ceremony, accessors, isComplete }: CeremonySummary,
 ): Promise<void> {
   // Try both kinds before failing: a token may have the capabilities to revoke only one.
   const unrevoked = await revokeCustodianTokensByAccessor(issuer.session, accessors);
-  await deleteCustodianTokenPolicyAndRoles(issuer, ceremony).catch((error: unknown) => {
-    if (!isQuorateError(error, 'denied')) throw error;
-    throw new QuorateError(
-      'denied',
-      `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`,
-      {
-        hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
-      },
-    );
-  });
+  await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, { isCeremonyComplete: isComplete }).catch(
+    (error: unknown) => {
+      if (!isQuorateError(error, 'denied')) throw error;
+      throw new QuorateError(
+        'denied',
+        `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`,
+        {
+          hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
+        },
+      );
+    },
+  );
   if (unrevoked.length > 0) {
     throw new QuorateError(
       'lease-unrevoked',

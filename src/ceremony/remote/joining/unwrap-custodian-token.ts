@@ -141,6 +141,6 @@ function assertTokenWasEvaluated(peer: Peer, request: string, response: VaultRes
 
 function createTicketUnwrapError(why: string): QuorateError {
   return new QuorateError('ticket-opened', `this ticket (Vault token) cannot be unwrapped: ${why}`, {
-    hint: 'Unless the ticket (Vault token) has expired, another person has used it. Ask the administrator immediately to revoke all tickets. After a theft, the administrator must start a new ceremony.',
+    hint: 'Unless the ticket (Vault token) has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
   });
 }

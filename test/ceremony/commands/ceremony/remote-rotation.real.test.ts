@@ -55,11 +55,18 @@ describe('a root token', () => {
     });
     const desk = administrate(apart, 'root-token', 'root.yaml');
     const first = await invitationTo(apart, 'use', seen);
+    // A revoked ticket must stay unusable although the tickets below are issued after it.
+    const revoked = await ticketFor(apart, alice);
+    await expectAnswers(shared(), revoked, first, [['GET', `${PATHS.generateRoot}/attempt`, 200]]);
+    const { folder } = await lastRecord(apart.desk);
+    const ended = await quorate(['custodian', 'ticket', folder, '--end'], { cwd: apart.desk });
+    expect(ended.status, ended.stderr).toBe(0);
     const [hers, his, elsewhere] = [
       await ticketFor(apart, alice),
       await ticketFor(apart, bo),
       await ticketFor(apart, cleo, '10.9.9.9/32'),
     ];
+    await expectAnswers(shared(), revoked, first, [['GET', `${PATHS.generateRoot}/attempt`, 403]]);
     const stolen = join(alice.home, 'copy.ticket');
     await cp(hers, stolen);
 
@@ -107,7 +114,22 @@ describe('a root token', () => {
     // The tickets went with the ceremony.
     expect(desk.screen()).toContain("This ceremony's tickets (custodians' Vault tokens) are revoked.");
     const policies = await callPeer(shared().cluster, leader, 'LIST', 'sys/policies/acl', { token });
-    expect(JSON.stringify(policies.body)).not.toContain('quorate-ticket-');
+    const remaining = (at(policies.body, 'data', 'keys') as string[]).filter((one) =>
+      one.startsWith('quorate-ticket-'),
+    );
+    expect(remaining).toEqual([`quorate-ticket-${basename(folder)}-revoked-1`]);
+    const late = [
+      'custodian',
+      'ticket',
+      folder,
+      '--holder',
+      'Alice',
+      '--cidr',
+      '127.0.0.1/32',
+      '--output',
+      'late.ticket',
+    ];
+    expect(errorCode(await quorate(late, { cwd: apart.desk }))).toBe('usage');
     await expectAlertsOnlyForForgedTickets();
   });
 });

@@ -6,6 +6,7 @@ import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
 import { RECORD_FILE } from '../../../../src/ceremony/record/folder.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import type { PeerSession } from '../../../../src/vault/cluster/peer.ts';
+import { createVaultRequestHelpers } from '../../../../src/vault/cluster/peer-session.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { QuorumServers } from '../../../support/quorum-server.ts';
 import { opened, temporary, writeRecord } from '../../record/samples.ts';
@@ -32,13 +33,14 @@ async function prepare(failing?: RegExp, status = 403) {
     check('invitation', { give: 'rotation' }),
   ]);
   const root = servers.peer(0).session(Secret.fromText(servers.rootToken));
+  const request: PeerSession['request'] = async (method, path, ...rest) =>
+    failing?.test(path) === true
+      ? { ...(await root.request('GET', 'sys/health')), status, errors: ['1 error occurred'] }
+      : root.request(method, path, ...rest);
   const session: PeerSession = {
     ...root,
+    ...createVaultRequestHelpers(() => root.peer.name, request),
     inNamespace: () => session,
-    request: async (method, path, ...rest) =>
-      failing?.test(path) === true
-        ? { ...(await root.request('GET', 'sys/health')), status, errors: ['1 error occurred'] }
-        : root.request(method, path, ...rest),
     close: () => undefined,
   };
   const cluster = { name: opened.cluster, peers: servers.peers };

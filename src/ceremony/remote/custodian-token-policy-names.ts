@@ -1,0 +1,42 @@
+import { QuorateError } from '../../core/errors.ts';
+import { readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+
+/**
+ * Names the policy of a ceremony's manually issued tickets.
+ *
+ * A token refers to its policies by name, so writing a deleted policy again would restore the access of revoked tickets.
+ * A revocation therefore leaves a marker, an empty policy, and later tickets use the next generation's name. The marker
+ * is a policy because both the ceremony credentials and a second operator can read the tickets' policies.
+ */
+
+const MAX_GENERATIONS = 100;
+
+export const buildTicketNamePrefix = (ceremony: string): string => `quorate-ticket-${ceremony}`;
+
+/** The first generation has no suffix, as in tickets that version 0.1.0 issued. */
+export const buildTicketPolicyName = (ceremony: string, generation: number): string =>
+  `${buildTicketNamePrefix(ceremony)}${generation === 1 ? '' : `-${generation}`}`;
+
+export const buildRevocationMarkerName = (ceremony: string, generation: number): string =>
+  `${buildTicketNamePrefix(ceremony)}-revoked-${generation}`;
+
+/** @throws QuorateError `denied`, `server-error`. */
+export async function hasAclPolicy(session: PeerSession, name: string): Promise<boolean> {
+  return (await session.read(readPath('readAclPolicy', { name }))) !== null;
+}
+
+/**
+ * Returns the first generation that has not been revoked. Its policy may not exist yet.
+ * @throws QuorateError `denied`, `server-error`, `server-response`.
+ */
+export async function findCurrentTicketGeneration(session: PeerSession, ceremony: string): Promise<number> {
+  for (let generation = 1; generation <= MAX_GENERATIONS; generation += 1) {
+    if (!(await hasAclPolicy(session, buildRevocationMarkerName(ceremony, generation)))) return generation;
+  }
+  throw new QuorateError(
+    'server-response',
+    `${session.peer.name} reports that the custodians' tokens for ${ceremony} were revoked ${MAX_GENERATIONS} times`,
+    { hint: 'Start a new ceremony.' },
+  );
+}
