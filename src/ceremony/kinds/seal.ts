@@ -102,8 +102,9 @@ function quorumStep(script: SealScript): CeremonyStep {
     who: script['without-quorum'] ? 'administrator' : 'custodians',
     // Resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
-      findRecordedChecks(run.events, UNSEAL_QUORUM_CHECK).some(({ facts }) => facts?.['shown'] !== undefined) ||
-      run.events.some((one) => one.event === 'exception' && one.expected === EXPECTED_UNSEAL_QUORUM),
+      script['without-quorum']
+        ? run.events.some((one) => one.event === 'step.done' && one.id === 'quorum')
+        : findRecordedChecks(run.events, UNSEAL_QUORUM_CHECK).some(({ facts }) => facts?.['shown'] !== undefined),
     run: (run) => (script['without-quorum'] ? confirmSealWithoutQuorum(run) : proveUnsealable(run)),
   };
 }
@@ -131,8 +132,6 @@ const hasActive = (statuses: readonly PeerStatus[]): boolean => statuses.some(({
 const hasMajority = (statuses: readonly PeerStatus[]): boolean =>
   statuses.filter(isPeerUnsealed).length > statuses.length / 2;
 
-const EXPECTED_UNSEAL_QUORUM = 'enough custodians are available to unseal the cluster again';
-
 async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   const question = 'It has not been verified that this cluster can be unsealed again. It may stay sealed permanently.';
   if (!(await run.people.acceptException(question, 'seal without quorum'))) {
@@ -143,7 +142,7 @@ async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   }
   await run.record({
     event: 'exception',
-    expected: EXPECTED_UNSEAL_QUORUM,
+    expected: 'enough custodians are available to unseal the cluster again',
     happened: 'no custodian was asked for a share',
     decision: 'the administrator typed a confirmation to seal the cluster anyway',
     by: 'administrator',
