@@ -45,6 +45,9 @@ export function chooseUnreachablePeerHint(statuses: readonly PeerStatus[], fallb
   return specific?.fault?.hint ?? fallback;
 }
 
+const describeCheckedPeers = (statuses: readonly PeerStatus[]): string =>
+  statuses.some(({ seal }) => seal === undefined) ? 'the responding peers' : 'all peers';
+
 /** Checks that all responding peers run the same product and version. */
 export function checkSameVersion(statuses: readonly PeerStatus[]): PreflightFinding[] {
   const versions = new Set(
@@ -62,7 +65,7 @@ export function checkSameVersion(statuses: readonly PeerStatus[]): PreflightFind
   }
   const list = [...versions].sort().join(', ');
   return versions.size === 1
-    ? [passedCheck('version', `all peers run the same version: ${list}`)]
+    ? [passedCheck('version', `${describeCheckedPeers(statuses)} run the same version: ${list}`)]
     : [
         failedCheck(
           'version',
@@ -92,7 +95,13 @@ export function checkClockSkew(statuses: readonly PeerStatus[], policy: Ceremony
   });
   const skewed = skews.filter(({ skew }) => Math.abs(skew) > limitMs);
   if (skews.length === 0) return [];
-  if (skewed.length === 0) return [passedCheck('clock', `clocks agree within ${limitMs / 1000} s`)];
+  if (skewed.length === 0)
+    return [
+      passedCheck(
+        'clock',
+        `${skews.length < statuses.length ? 'the clocks of the responding peers' : 'clocks'} agree within ${limitMs / 1000} s`,
+      ),
+    ];
   return skewed.map(({ name, skew }) =>
     failedCheck(
       'clock',

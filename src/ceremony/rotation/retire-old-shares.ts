@@ -66,15 +66,15 @@ function explainSkippedDrill(
 ): string | undefined {
   if (roster === undefined) return undefined;
   if (countShares(roster) < threshold) {
-    return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;
+    return `The old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold.`;
   }
   // Fewer shares than the old threshold never reconstruct the old key, so a rejection would prove nothing.
   if (roster.threshold > threshold) {
-    return `the old shares cannot be tested: the new threshold (${threshold}) is below the old one (${roster.threshold})`;
+    return `The old shares cannot be tested: the new threshold (${threshold}) is below the old one (${roster.threshold}).`;
   }
   // Only the old threshold of custodians has to attend a rotation.
   if (roster.threshold < threshold) {
-    return `the old shares are not tested: a test needs the new threshold of ${threshold} shares, but only ${roster.threshold} old custodians had to attend`;
+    return `The old shares are not tested: a test needs the new threshold of ${threshold} shares, but only ${roster.threshold} old custodians had to attend.`;
   }
   return undefined;
 }
@@ -87,8 +87,8 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
   if (earlierResults.includes(true)) return;
   const skipReason = explainSkippedDrill(run.roster, plan);
   if (skipReason !== undefined && earlierResults.length === 0) {
-    await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: skipReason });
-    run.people.say(`  ${skipReason}`);
+    // A check event would show in the report as a passed check.
+    await recordAndShowNote(run, skipReason);
     return;
   }
   let opens: boolean;

@@ -36,7 +36,9 @@ describe('rotate-recovery-key', () => {
     expect(notes).toContain('The root key and the keyring are unchanged');
     expect(notes).not.toContain('old root key');
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
-    expect(events.some((one) => one.event === 'check' && one.code === 'old-shares' && one.ok)).toBe(true);
+    // The threshold rises from 2 to 3, so too few old custodians attend for a test of their shares.
+    expect(events.filter((one) => one.event === 'check' && one.code === 'old-shares')).toEqual([]);
+    expect(notes).toContain('The old shares are not tested');
     expect(await ceremony.roster()).toMatchObject({ generation: 2, threshold: 3, seal: 'recovery' });
     expect(await underWay(live, `${PATHS.rotateRecovery}/init`)).toEqual([]);
     const shares = [...ceremony.newShares().values()];

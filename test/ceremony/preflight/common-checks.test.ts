@@ -80,6 +80,12 @@ describe('versions', () => {
     expect(failed(checkSameVersion([survey('one', 0), survey('two', 0, { version: '2.7.1' })]))).toHaveLength(1);
     expect(failed(checkSameVersion([survey('one', 0), survey('two', 0, { flavour: 'vault' })]))).toHaveLength(1);
   });
+
+  it('are not vouched for on an unreachable peer, nor is its clock', () => {
+    const statuses: PeerStatus[] = [survey('one', 0), { peer: peer('two'), state: 'unreachable' }];
+    const findings = [...checkSameVersion(statuses), ...checkClockSkew(statuses, POLICY)];
+    expect(findings.map(({ message }) => message.includes('the responding peers'))).toEqual([true, true]);
+  });
 });
 
 describe('peers that do not answer', () => {

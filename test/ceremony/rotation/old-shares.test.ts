@@ -58,14 +58,14 @@ it('takes no drill that the old shares have passed for their end, whatever is re
   expect(checks).toEqual([false, false, true]);
 });
 
-it('says that no drill can show the old shares dead where the threshold falls', async () => {
+it('records a note, not a passed check, if a lower threshold prevents testing the old shares', async () => {
   const script = rotationScript(crew, 2, 'rotate-recovery-key');
   servers.live = { ...servers.live, threshold: 3 };
   const three = { ...rosterOf(servers), seal: 'recovery' as const };
   const ceremony = await prepareRotation({ live: servers, roster: three, crew, script });
   const events = await eventsOf((await ceremony.start()).folder);
-  expect(events.find((one) => one.event === 'check' && one.code === 'old-shares')).toMatchObject({
-    ok: true,
-    finding: expect.stringContaining('is below the old one') as string,
-  });
+  expect(events.filter((one) => one.event === 'check' && one.code === 'old-shares')).toEqual([]);
+  expect(events.flatMap((one) => (one.event === 'note' ? [one.text] : [])).join('\n')).toContain(
+    'is below the old one',
+  );
 });
