@@ -104,6 +104,13 @@ describe(`quorate adopt on ${SERVER}`, () => {
       expect(await readFile(join(folder, 'quorate.yaml'), 'utf8')).toBe(before);
     });
 
+    it('rejects a CA or pin that quorate.yaml would override', async () => {
+      await writeFile(join(folder, 'other.pem'), '');
+      for (const option of ['--ca other.pem', `--pin sha256:${'ab'.repeat(32)}`])
+        expect(errorCode(await run(`adopt --yes --cluster prod ${option}`))).toBe('usage');
+      expect(await run(`adopt --yes --cluster prod --ca ${live.cluster.caFile}`)).toMatchObject({ status: 0 });
+    });
+
     it('leads to a drill that passes', () => followToDrill(run, folder, live.shares));
 
     // The rest is the same on either.

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
@@ -12,6 +12,7 @@ import { type CommandContext, warnAboutMisnamedConfig } from '../../../cli/comma
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
 import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
+import { parseCertificatePin } from '../../../vault/http/tls.ts';
 import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
 
 interface AdoptTargetOptions extends KubernetesOptionValues {
@@ -54,6 +55,7 @@ export async function resolveClusterToAdopt(
   }
   const isConfigured = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
   const existing = isConfigured ? chooseCluster(config, name) : undefined;
+  if (existing !== undefined) assertTrustOptionsApply(context.cwd, values, existing);
   const pods = kubernetes ?? existing?.cluster.kubernetes;
   if (pods !== undefined) {
     assertOptionsMatchPods(values, pods, existing);
@@ -77,6 +79,30 @@ export async function resolveClusterToAdopt(
     described: selectedServers ?? (await askAddress(context, selection)),
     unwritten,
   };
+}
+
+/**
+ * Rejects a `--ca` or `--pin` that quorate.yaml would override, because the administrator's token would then be sent to
+ * a server that the option does not trust.
+ * @throws QuorateError `usage`.
+ */
+function assertTrustOptionsApply(
+  cwd: string,
+  { ca, pin, address }: AdoptTargetOptions,
+  { name, cluster }: { readonly name: string; readonly cluster: ClusterConfig },
+): void {
+  if (ca !== undefined && resolve(cwd, ca) !== cluster.ca) {
+    throw new QuorateError('usage', `--ca differs from the ca setting of ${name} in quorate.yaml`, {
+      hint: "Remove --ca, or change the cluster's ca setting in quorate.yaml.",
+    });
+  }
+  // With --address, the pin applies to the peers that are added.
+  if (pin === undefined || address !== undefined || cluster.kubernetes !== undefined) return;
+  const expected = `sha256:${parseCertificatePin(pin)}`;
+  if (cluster.peers.some((peer) => peer.pin === expected)) return;
+  throw new QuorateError('usage', `--pin matches no peer of ${name} in quorate.yaml`, {
+    hint: "Remove --pin, or change the peers' pin settings in quorate.yaml.",
+  });
 }
 
 /** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
