@@ -122,7 +122,7 @@ async function assertSealConfig(
   if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
   throw new QuorateError('document-invalid', `${path} must contain a seal stanza, and only seal settings`, {
     faults: others.map(({ line }) => ({
-      message: 'not a seal setting',
+      message: 'this setting is not allowed in a seal configuration file',
       ...(line === undefined ? {} : { line }),
     })),
     hint: 'Keep only seal, plugin and plugin_directory. Other settings could make the temporary server use the real storage.',

@@ -36,7 +36,7 @@ export async function findCurrentTicketGeneration(session: PeerSession, ceremony
   }
   throw new QuorateError(
     'server-response',
-    `${session.peer.name} reports that the custodians' tokens for ${ceremony} were revoked ${MAX_GENERATIONS} times`,
+    `${session.peer.name} reports that the custodians' tokens for ${ceremony} were revoked ${MAX_GENERATIONS} times, which is the limit for one ceremony`,
     { hint: 'Start a new ceremony.' },
   );
 }

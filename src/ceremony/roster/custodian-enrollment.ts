@@ -20,7 +20,7 @@ const claim = v.strictObject({
     rosterEntrySchema,
     v.check(
       (entry) => entry.status === 'claimed',
-      'the share status in an enrollment claim file must be `claimed` (not yet verified); only a ceremony can set `proved`',
+      'the share status in a share fingerprint file (claim) must be `claimed` (not yet verified); only a ceremony can set `proved`',
     ),
   ),
 });
@@ -78,7 +78,7 @@ export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Clai
     if (cluster !== roster.cluster || hasOtherClusterId) {
       throw new QuorateError(
         'cluster-mismatch',
-        `${share.holder}'s enrollment claim file is for a cluster other than ${roster.cluster}`,
+        `${share.holder}'s share fingerprint file (claim) is for a cluster other than ${roster.cluster}`,
         { hint: 'Ask the custodian to enroll again, with the cluster name and ID that quorate adopt prints.' },
       );
     }
@@ -92,7 +92,7 @@ export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Clai
   if (unlisted < 0) {
     throw new QuorateError(
       'roster-invalid',
-      `${roster.cluster} has ${roster.unlisted ?? 0} shares that are not in its roster, but the custodians' enrollment claim files add ${added} shares`,
+      `${roster.cluster} has ${roster.unlisted ?? 0} shares that are not in its roster, but the custodians' share fingerprint files (claims) add ${added} shares`,
       {
         hint: "Check that every custodian's claim file is for this cluster and its current shares, and that `unlisted` in the roster (the number of shares not yet enrolled) is correct.",
       },
@@ -117,7 +117,7 @@ export function createRosterFromEnrollments(
 ): Roster {
   const [first, ...rest] = claims;
   if (first === undefined)
-    throw new QuorateError('usage', 'no enrollment claim file was given', {
+    throw new QuorateError('usage', 'no share fingerprint file (claim) was given', {
       hint: 'Pass the files that the custodians created with quorate custodian enroll.',
     });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
@@ -138,7 +138,7 @@ export function createRosterFromEnrollments(
 function checkClaim(value: unknown): Claim {
   const result = v.safeParse(claim, value);
   if (result.success) return result.output;
-  throw new QuorateError('usage', `invalid enrollment claim file: ${result.issues[0].message}`);
+  throw new QuorateError('usage', `invalid share fingerprint file (claim): ${result.issues[0].message}`);
 }
 
 function haveSameFingerprint(one: RosterEntry, other: RosterEntry): boolean {

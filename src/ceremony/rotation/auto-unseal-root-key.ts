@@ -128,7 +128,7 @@ async function resolveOutcome(run: CeremonyContext, plan: AutoPlan): Promise<voi
       await cancelStaleKeyOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
-        '  the root key was rotated again, but too few remote custodians have sent a signed receipt for their share: submit the recovery shares again',
+        '  The root key was rotated. The record lacks signed receipts from a quorum of custodians, so they must submit their recovery shares again.',
       );
       await run.record({ event: 'quorum.unproved' });
     }

@@ -20,7 +20,7 @@ export async function checkNamespaceRotationSafety(run: PreflightContext): Promi
     return [
       passedCheck(
         CODE,
-        "the cluster uses auto-unseal, so it has no unseal key that rotating a namespace's shares could overwrite",
+        "the cluster uses auto-unseal, so rotating a namespace's shares cannot affect how the cluster unseals",
       ),
     ];
   }

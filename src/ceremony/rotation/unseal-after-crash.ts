@@ -30,7 +30,7 @@ export async function unsealAfterCrash(
   run.people.say('');
   const subject = (await areEnoughPeersUnsealed(run, 'one')) ? 'Too few peers' : 'No peer';
   run.people.say(
-    `!!  ${subject} of ${run.cluster.name} ${subject === 'No peer' ? 'is' : 'are'} still unsealed. The rotation's outcome now depends on the data on disk.`,
+    `!!  ${subject} of ${run.cluster.name} ${subject === 'No peer' ? 'is' : 'are'} still unsealed. Only unsealing can show whether the old or the new shares are valid.`,
   );
   await promptToStartServers(run);
   if (sets.length === 0 || (await areEnoughPeersUnsealed(run, required))) return 'waiting';

@@ -91,7 +91,7 @@ function formatRemainingProblem(
         indent,
       ),
       ...formatCopyableCommand(custodian, indent),
-      ...wrapLines('Then merge the enrollment claim files that the custodians send you:', 80, indent),
+      ...wrapLines('Then merge the share fingerprint files (claims) that the custodians send you:', 80, indent),
       ...formatCopyableCommand(administrator, indent),
     ];
   }

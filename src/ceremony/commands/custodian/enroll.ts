@@ -68,7 +68,7 @@ export const command = defineCommand({
       name: 'CLAIM',
       optional: true,
       variadic: true,
-      description: "with --merge: the custodians' enrollment claim files",
+      description: "with --merge: the files with the custodians' share fingerprints, to add to the roster",
     },
   ],
   options,
@@ -87,7 +87,7 @@ export const command = defineCommand({
     const { merge } = values;
     if (merge === undefined) {
       if (args.length > 0)
-        throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
+        throw new QuorateError('usage', 'share fingerprint files (claims) can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
       await writeResult(context, values.output, claim, renderCustodianEnrollmentFile(claim));
       if (values.output !== undefined) {
@@ -114,7 +114,7 @@ export const command = defineCommand({
       ? `Wrote ${merge}: review it.`
       : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
     context.output.say(
-      `Shares in the custodian roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`,
+      `Shares in the custodian roster: ${merged.shares.length}. Shares not yet enrolled: ${merged.unlisted ?? 0}.`,
     );
     context.output.say(nextStep);
     return undefined;

@@ -45,10 +45,10 @@ const options = {
     value: 'DIR',
     formerly: 'apart',
     description:
-      "the ceremony's invitations folder; the newest invitation sets the one key operation that the ticket may submit a share to",
+      "the ceremony's invitations folder, from which quorate learns the operation in progress; the token can submit a share only to that operation",
   },
   bind: {
-    description: "issue no token; update the custodians' token policy for the current ceremony step (needs --remote)",
+    description: "let the Vault tokens already issued to custodians submit shares in the ceremony's current step (needs --remote)",
   },
   end: { description: "issue no token; revoke all custodians' Vault tokens (tickets) for this ceremony" },
 } as const;
@@ -231,7 +231,7 @@ async function revokeAllTickets(
   if (unrevoked.length > 0) {
     throw new QuorateError(
       'lease-unrevoked',
-      `no manually issued ticket is valid, but these automatic tickets (custodians' Vault tokens) may still be. Accessors: ${unrevoked.join(' ')}`,
+      `cannot confirm that the Vault tokens sent in the custodians' invitations are revoked; manually issued tokens are revoked. Accessors: ${unrevoked.join(' ')}`,
       { hint: 'Run this command again with the ceremony credentials, which can revoke tokens by accessor.' },
     );
   }

@@ -91,7 +91,7 @@ async function loginOnce(
   try {
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       passwordCache.forget();
-      return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
+      return new QuorateError('no-way-back', `the test login with the new credentials for later ceremonies failed (${status})`, {
         hint: 'Check that the `first-writes` list in the ceremony script enables the auth method. The root token was not revoked.',
       });
     });

@@ -235,7 +235,7 @@ async function diagnoseFailedInit(peer: Peer, error: unknown): Promise<unknown> 
   }
   if (isResponseLost) return responseLostError(peer, error.message);
   if (initialised !== true) return error;
-  return new QuorateError('init-reply-lost', `${error.message}. Despite this error, it is now initialised`, {
+  return new QuorateError('init-reply-lost', `${error.message}. The initialisation succeeded despite this error`, {
     hint: `Fix this error first. ${formatStartOverHint(peer.namespace)}`,
   });
 }

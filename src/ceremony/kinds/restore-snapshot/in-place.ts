@@ -212,7 +212,7 @@ async function sendSnapshot(run: CeremonyContext, plan: SnapshotRestorePlan): Pr
     if (lockTime === undefined || !(await holdsCeremonyLock(run, session))) {
       throw new QuorateError(
         'server-unsupported',
-        'an in-place restore cannot be verified without the ceremony lock, whose KV entry shows when the snapshot is applied',
+        'cannot restore over the running cluster: quorate needs its KV entry quorate/ceremony-lock to detect when the restore has finished',
         {
           hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
         },

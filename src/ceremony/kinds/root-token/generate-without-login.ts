@@ -184,7 +184,7 @@ async function releaseLock(run: CeremonyContext, session: PeerSession): Promise<
 async function assertPlanMatchesServer(run: CeremonyContext, session: PeerSession, plan: RootTokenPlan): Promise<void> {
   const mismatch = await comparePlanWithServer(run, session, plan);
   if (mismatch === undefined || isFailedCheckOverridden(run, 'plan')) return;
-  if (!(await run.people.acceptException("The server's state does not match the plan.", 'go on'))) {
+  if (!(await run.people.acceptException("The server's state is not as the ceremony script's planned changes expect.", 'go on'))) {
     throw planMismatchError(mismatch);
   }
   await run.record({

@@ -31,7 +31,7 @@ export function resolveInvitationNamespace(
   if (isClusterUnseal && namespace !== undefined && namespaces.includes(namespace)) return namespace;
   throw new QuorateError(
     'invitation-invalid',
-    `the ceremony script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
+    `the invitation is for ${namespace === undefined ? 'the root namespace' : `the namespace ${namespace}`}, but its ceremony script is for another namespace`,
     { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
   );
 }

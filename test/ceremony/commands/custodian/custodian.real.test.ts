@@ -212,7 +212,7 @@ describe('custodian enroll', () => {
     const grown = await custodian([...late, 'roster.yaml']);
     expect(grown).toMatchObject({
       status: 0,
-      stderr: 'Shares in the custodian roster: 3 listed, 0 still unlisted.\nWrote roster.yaml: review it.\n',
+      stderr: 'Shares in the custodian roster: 3. Shares not yet enrolled: 0.\nWrote roster.yaml: review it.\n',
     });
     expect(await loadRoster(at('roster.yaml'))).toEqual(await loadRoster(at('new.yaml')));
   });
