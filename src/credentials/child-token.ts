@@ -3,7 +3,7 @@ import { Secret } from '../core/secret.ts';
 import { apiCall, endpointPath } from '../vault/api/commands.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';
-import { getResponseSection, getResponseData } from '../vault/responses/parse.ts';
+import { getResponseSection, getResponseData, type ResponseFields } from '../vault/responses/parse.ts';
 import {
   isRootToken,
   isTokenReplacedByVaultAgent,
@@ -244,6 +244,10 @@ interface TokenAbilities {
   readonly finalExpiry: number | undefined;
 }
 
+/** Reports whether a looked-up token expires. The TTL alone cannot tell: it is also 0 in a token's last second. */
+export const hasTokenExpiry = (token: ResponseFields): boolean =>
+  Number(token['ttl'] ?? 0) !== 0 || typeof token['expire_time'] === 'string';
+
 async function inspectToken(session: VaultTokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
   const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));
   const [token, response] = await Promise.all([
@@ -257,7 +261,7 @@ async function inspectToken(session: VaultTokenSession, options: VaultRequestOpt
     return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
   };
   const [seconds, uses] = [Number(token['ttl'] ?? 0), Number(token['num_uses'] ?? 0)];
-  const isFinal = seconds > 0 && (token['renewable'] !== true || uses > 0 || !may('tokenRenewSelf'));
+  const isFinal = hasTokenExpiry(token) && (token['renewable'] !== true || uses > 0 || !may('tokenRenewSelf'));
   return {
     may,
     uses,

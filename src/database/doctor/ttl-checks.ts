@@ -8,6 +8,7 @@ import {
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
+import { hasTokenExpiry } from '../../credentials/child-token.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
@@ -123,7 +124,7 @@ export async function measureOwnTokenLifetime(
   try {
     const data = await lookUpOwnToken(session, options);
     const ttl = Number(data['ttl'] ?? 0);
-    if (ttl === 0) return { name: undefined, seconds: Infinity };
+    if (!hasTokenExpiry(data)) return { name: undefined, seconds: Infinity };
     if (ttl >= requiredSeconds || data['renewable'] !== true) return { name: undefined, seconds: ttl };
     const body = { increment: `${Math.ceil(requiredSeconds)}s` };
     const response = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });

@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls } from '../../../src/database/doctor/ttl-checks.ts';
+import {
+  checkLeaseBacklog,
+  checkTokenLifetimes,
+  checkRoleTtls,
+  measureOwnTokenLifetime,
+} from '../../../src/database/doctor/ttl-checks.ts';
+import type { VaultSession } from '../../../src/database/vault-session.ts';
 import { type Finding, toFindingJson } from '../../../src/core/diagnostic-finding.ts';
 
 const lease = (ttl: number) => ({
@@ -64,4 +70,13 @@ it('tells which logins end before a job does', () => {
   expect(loginCodes([own(60)], times, undefined)).toEqual(['warning login-ttl']);
   expect(loginCodes([own(60)], times, 61)).toEqual(['ok login-ttl']);
   expect(loginCodes([undefined], times, 61)).toEqual(['warning login-ttl']);
+});
+
+it.each([
+  [null, Infinity],
+  ['2027-01-12T10:04:31Z', 0],
+])('a token with a TTL of 0 and the expiry time %s lasts %d s', async (expiry, seconds) => {
+  const data = { ttl: 0, expire_time: expiry, renewable: false };
+  const session = { request: () => Promise.resolve({ status: 200, body: { data }, errors: [] }) };
+  expect(await measureOwnTokenLifetime(session as unknown as VaultSession, 60, {})).toEqual(own(seconds));
 });
