@@ -71,8 +71,12 @@ export class SupervisedProgram {
 
   /** Runs `action` after a delay, unless the program has ended by then. */
   async after(delayMs: number, action: () => void): Promise<void> {
-    await systemClock.sleep(delayMs, this.#exitController.signal);
-    if (!this.#exitController.signal.aborted) action();
+    const { signal } = this.#exitController;
+    const dueAt = systemClock.now() + delayMs;
+    // One sleep lasts at most 24 days, and --drain may be longer.
+    do await systemClock.sleep(dueAt - systemClock.now(), signal);
+    while (!signal.aborted && systemClock.now() < dueAt);
+    if (!signal.aborted) action();
   }
 
   async #awaitChildProcesses(): Promise<void> {

@@ -16,6 +16,10 @@ export interface RevokeRetryOptions {
 const MAX_REQUEST_MS = 15_000;
 const MIN_REQUEST_MS = 1_000;
 
+/** Returns the timeout for one request of a revocation, whose total timeout may be 0 or too long for a timer. */
+export const clampRequestTimeoutMs = (remainingMs: number): number =>
+  Math.min(MAX_REQUEST_MS, Math.max(MIN_REQUEST_MS, remainingMs));
+
 /**
  * Retries a revocation until it is verified, fails permanently, or times out. Throws only on a bug.
  * @param attempt revokes and verifies; throws QuorateError if the revocation is not confirmed.
@@ -30,7 +34,7 @@ export async function revokeAndVerify<T>(
     const result = await retry(
       (remainingMs) => {
         tries += 1;
-        return attempt({ timeout: Math.min(MAX_REQUEST_MS, Math.max(MIN_REQUEST_MS, remainingMs)), repeatable: true });
+        return attempt({ timeout: clampRequestTimeoutMs(remainingMs), repeatable: true });
       },
       { timeoutMs, firstDelayMs: 250, maxDelayMs: 5_000, retryError: (error) => !isFinal(error), onError },
     );

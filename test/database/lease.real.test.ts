@@ -52,6 +52,13 @@ describe('a database that is away when a credential is renewed', () => {
   });
 });
 
+it.each(['0s', '32d'])('db revoke --timeout %s reports an unknown lease as unknown', async (timeout) => {
+  const lease = 'database/creds/read/Q0ur8tE';
+  const { stdout, stderr } = await shared().run(['db', 'revoke', lease, '--timeout', timeout, '--format', 'json']);
+  expect(JSON.parse(stdout), stderr).toMatchObject({ revoked: [{ lease, unknown: true }] });
+  expect(stderr).toBe('');
+});
+
 describe('an interruption while a credential is made', () => {
   const left = (): Promise<number> => shared().left();
 

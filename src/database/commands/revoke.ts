@@ -2,7 +2,7 @@ import type { VaultSession } from '../vault-session.ts';
 import type { RevocationByIdempotencyKeyResult } from '../idempotency.ts';
 import { revokeDatabaseLease } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
-import type { RevokeRetryOptions } from '../../credentials/revoke.ts';
+import { clampRequestTimeoutMs, type RevokeRetryOptions } from '../../credentials/revoke.ts';
 import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { formatTable } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
@@ -124,9 +124,9 @@ async function revokeAll(
 }
 
 /** Reports whether the server has no such lease. Returns false if the lookup is denied or fails. */
-async function isUnknownLease(session: VaultSession, id: string, timeout: number): Promise<boolean> {
+async function isUnknownLease(session: VaultSession, id: string, timeoutMs: number): Promise<boolean> {
   try {
-    return (await lookUpLease(session, id, { timeout })) === undefined;
+    return (await lookUpLease(session, id, { timeout: clampRequestTimeoutMs(timeoutMs) })) === undefined;
   } catch (error) {
     rethrowUnlessQuorateError(error);
     return false;
