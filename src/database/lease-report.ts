@@ -155,7 +155,7 @@ function explainUnrevokedUser(
   lines.push(
     closed
       ? `${why === 'refused' ? 'until it is removed, the user stays in the database, but' : 'the user'} is disabled and cannot log in`
-      : 'until it is removed, the user can log in, unless the database itself expires it (VALID UNTIL)',
+      : 'until it is removed, the user may be able to log in, unless the database itself expires it (VALID UNTIL)',
   );
   return lines;
 }

@@ -3,7 +3,7 @@ import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
 import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
-import type { DatabaseConnector, DatabaseAddress } from './drivers/driver-interface.ts';
+import { type DatabaseConnector, type DatabaseAddress, DatabaseUserDisabledError } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
 import type {
   DatabaseAccess,
@@ -39,7 +39,7 @@ export interface DatabaseUserRevocation {
 export interface UnrevokedDatabaseUser {
   readonly why: LeaseRevocationFailure['why'];
   readonly said: string;
-  /** Whether the user has disabled itself, so that the database rejects it anyway. */
+  /** Whether the user is known to be disabled, by itself or by the revocation, so that no password works. */
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
 }
@@ -81,6 +81,8 @@ interface DisabledUser {
   readonly session?: DynamicUserSession;
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
+  /** Whether the database rejected the issued password. The program may have set another one, which still works. */
+  readonly isLoginRejected?: boolean;
   /** The reason why there is no session. */
   readonly cause?: string;
 }
@@ -110,17 +112,18 @@ async function disableUser(
     return { session, owns: await session.owned(), closed: await session.closeLogin() };
   } catch (error) {
     rethrowUnlessQuorateError(error);
-    return { closed: error.code === 'database-denied', owns: [], cause: error.message };
+    const closed = error instanceof DatabaseUserDisabledError;
+    return { closed, isLoginRejected: error.code === 'database-denied', owns: [], cause: error.message };
   }
 }
 
 async function checkRevocationInDatabase(
-  { session, closed, cause }: DisabledUser,
+  { session, isLoginRejected = false, cause }: DisabledUser,
   active: ActiveLease<DatabaseCredential>,
   request: RevokeRequest,
 ): Promise<DatabaseRevocationCheck> {
   if (session !== undefined) return session.ask();
-  if (!closed) return { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
+  if (!isLoginRejected) return { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
   // The user was already dropped, or the program changed its password. Either way, its sessions may still be open.
   const engine = (await request.place())?.target.engine;
   // These databases close or deauthenticate a deleted user's sessions themselves.

@@ -102,6 +102,9 @@ export interface DatabaseConnector {
   isTrusted(target: DatabaseAddress): Promise<boolean | undefined>;
 }
 
+/** Reports a login that was rejected because the user is locked, so that no other password would work either. */
+export class DatabaseUserDisabledError extends QuorateError {}
+
 /**
  * Creates a driver's errors. They include only error codes, because the database's message may quote a statement that
  * contains data.
@@ -120,8 +123,9 @@ export class DatabaseErrorFactory {
     return new QuorateError('database-unreachable', `${this.#serverLabel} cannot be reached${codeSuffix}`, { hint });
   }
 
-  refused(code: string | number, hint: string): QuorateError {
-    return new QuorateError('database-denied', `${this.#serverLabel} refused the login (${code.toString()})`, { hint });
+  refused(code: string | number, hint: string, isUserDisabled = false): QuorateError {
+    const ErrorClass = isUserDisabled ? DatabaseUserDisabledError : QuorateError;
+    return new ErrorClass('database-denied', `${this.#serverLabel} refused the login (${code.toString()})`, { hint });
   }
 
   notAllowed(): QuorateError {

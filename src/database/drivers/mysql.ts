@@ -16,6 +16,8 @@ import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Error codes of a rejected login: wrong password, auth plugin, locked account (MySQL, MariaDB), expired password. */
 const LOGIN_DENIED_CODES: ReadonlySet<number> = new Set([1045, 1698, 3118, 4151, 1820, 1862]);
+/** Error codes for a locked account: MySQL, MariaDB. */
+const ACCOUNT_LOCKED_CODES: ReadonlySet<number> = new Set([3118, 4151]);
 /** Error codes for a missing privilege on a database, table, column or routine, or a missing global privilege. */
 const PRIVILEGE_DENIED_CODES: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, 1370]);
 /** Lock wait timeout; max_statement_time exceeded (MariaDB). */
@@ -135,7 +137,7 @@ function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateEr
   if (LOGIN_DENIED_CODES.has(errno)) {
     const hint =
       'Check that the credential is still valid, and that the user may log in from this machine without a client certificate.';
-    return errors.refused(errno, hint);
+    return errors.refused(errno, hint, ACCOUNT_LOCKED_CODES.has(errno));
   }
   return errors.failed(errno, READ_ONLY_CODES.has(errno));
 }

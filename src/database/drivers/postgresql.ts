@@ -145,6 +145,8 @@ function translateError(error: unknown, target: DatabaseAddress): QuorateError {
     target.clientCertificate === undefined
       ? 'Check that the credential is still valid, and that pg_hba.conf allows this machine.'
       : `Check that the credential is still valid. ${CLIENT_CERT_MODE_HINT}`,
+    // NOLOGIN shares its SQLSTATE with a rejection by pg_hba.conf. In another language, it is not recognised.
+    error instanceof Error && error.message.includes('is not permitted to log in'),
   );
 }
 

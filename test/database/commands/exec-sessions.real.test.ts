@@ -55,6 +55,25 @@ describe('a login that the database does not let go', () => {
     expect(revoked.status, revoked.stderr).toBe(0);
     expect(await database.sql(`SELECT 1 FROM pg_roles WHERE rolname = '${user}'`)).toEqual([]);
   });
+
+  it.each([[[]], [['--prove']]])('is not reported as disabled if it only changed its password: %j', async (options) => {
+    const { live, database, run } = shared();
+    const role = (method: string, body?: object) =>
+      callPeer(live.cluster, 0, method, 'database/roles/write', { token: live.rootToken, body });
+    const before = await role('GET');
+    // Unlike the statements of db setup, this one does not disable the user first.
+    await role('POST', { revocation_statements: ['DROP ROLE IF EXISTS "{{name}}";'] });
+    const script = `psql -X -d reports -c "CREATE TABLE kept (i int)" -c "ALTER ROLE CURRENT_USER PASSWORD 'changed'"`;
+    const { status, said, receipt } = await exec(['write', ...options], script);
+    try {
+      expect(await database.canLogIn({ user: receipt?.username ?? '', password: 'changed' })).toBe(true);
+      expect([status, receipt?.left?.why, receipt?.left?.closed], said).toEqual([125, 'refused', false]);
+    } finally {
+      await database.sql('DROP TABLE kept', undefined, 'reports');
+      await role('POST', { revocation_statements: at(before.body, 'data', 'revocation_statements') });
+      await run(['db', 'revoke', receipt?.lease ?? '']);
+    }
+  });
 });
 
 describe('a proof', () => {

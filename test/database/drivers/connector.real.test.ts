@@ -1,6 +1,10 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import type { DatabaseSession, DatabaseAddress } from '../../../src/database/drivers/driver-interface.ts';
+import {
+  type DatabaseSession,
+  type DatabaseAddress,
+  DatabaseUserDisabledError,
+} from '../../../src/database/drivers/driver-interface.ts';
 import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
@@ -57,6 +61,18 @@ describe.each([
     proxy.freeze();
     const { user, password } = server().root;
     expect(await codeOf(open(target({ port: proxy.port }), user, password, 1000))).toBe('database-unreachable');
+  });
+
+  it('distinguishes a disabled user from a wrong password', async () => {
+    await server().sql(
+      engine === 'postgresql'
+        ? "CREATE ROLE locked NOLOGIN PASSWORD 'p'"
+        : "CREATE USER locked@'%' IDENTIFIED BY 'p' ACCOUNT LOCK",
+    );
+    const disabled = open(target(), 'locked', 'p');
+    await expect(disabled).rejects.toBeInstanceOf(DatabaseUserDisabledError);
+    expect(await codeOf(disabled)).toBe('database-denied');
+    await expect(open(target(), 'root', 'wrong')).rejects.not.toBeInstanceOf(DatabaseUserDisabledError);
   });
 
   it('gives up a statement that waits for a lock, and goes on', async () => {
