@@ -172,7 +172,7 @@ async function assertNoOtherConnectionUsesAccount(
     described,
   }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly SameAccountConnection[] },
 ): Promise<void> {
-  const { found, unseen } = await findConnectionsSharingDatabaseAccount(session, connection, {
+  const { found, unseen, namespaces } = await findConnectionsSharingDatabaseAccount(session, connection, {
     signal: context.signal,
   });
   const knownSeparate = values['other-database'] ?? [];
@@ -180,6 +180,11 @@ async function assertNoOtherConnectionUsesAccount(
   for (const other of onOtherPorts) {
     context.output.warn(
       `the connection ${other} also uses an account named ${connection.username}, on another port: if that port leads to the same database server, as a pooler's does, the connection would be locked out`,
+    );
+  }
+  if (namespaces.length > 0) {
+    context.output.warn(
+      `child namespaces are not searched (${namespaces.join(', ')}): any database connection there that also uses ${connection.username} would be locked out`,
     );
   }
   if (unseen.length === 0) return;

@@ -6,7 +6,7 @@ import {
 } from '../setup/select-engine.ts';
 import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
 import { findObsoleteDatabaseResources } from '../setup/find-obsolete-roles.ts';
-import { assertNoPolicyNameConflict } from '../setup/policies.ts';
+import { acceptEarlierAdminPolicy, assertNoPolicyNameConflict } from '../setup/policies.ts';
 import { buildDatabaseResources } from '../setup/build-vault-resources.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -63,7 +63,8 @@ export const command = defineCommand({
       return undefined;
     }
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const changes = await diffResources(session, buildDatabaseResources(loaded), context.signal);
+    const differences = await diffResources(session, buildDatabaseResources(loaded), context.signal);
+    const changes = await acceptEarlierAdminPolicy(session, setup, differences, context.signal);
     await assertNoPolicyNameConflict(session, setup, changes, context.signal);
     const isNewConnection = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
     if (isNewConnection) await assertDatabasePluginInstalled(session, setup, context.signal);

@@ -19,8 +19,10 @@ export interface SameAccountConnection {
 
 interface ConnectionSearchResult {
   readonly found: readonly SameAccountConnection[];
-  /** Paths that could not be read, and child namespaces, which are not searched. Their connections are unknown. */
+  /** Paths that could not be read. Their connections are unknown. */
   readonly unseen: readonly string[];
+  /** Child namespaces, which have their own engines and are not searched. */
+  readonly namespaces: readonly string[];
 }
 
 /**
@@ -57,10 +59,8 @@ export async function findConnectionsSharingDatabaseAccount(
       found.push({ name: `${engine}/${connectionName}`, target: tryParseConnectionUrl(url) });
     }
   }
-  // Child namespaces have their own engines, which are not searched.
   const namespaces = (await read(...apiCall('listNamespaces')))?.['keys'];
-  if (Array.isArray(namespaces)) unseen.push(...namespaces.map((namespace) => `the namespace ${String(namespace)}`));
-  return { found, unseen };
+  return { found, unseen, namespaces: Array.isArray(namespaces) ? namespaces.map(String) : [] };
 }
 
 /**

@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
+import { diffResource, type ResourceChange } from '../../vault/setup/diff.ts';
+import { createVaultResource, type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { idempotencyStorePolicyRules } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
@@ -61,8 +61,16 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     [`${setup.mount}/config/*`, 'read'],
     ...LEASE_RULES,
   ]);
+  add(adminPolicy(setup.mount, setup.connection.name), [...buildAdminRules(setup), LIST_NAMESPACES_RULE]);
+  return policies;
+}
+
+/** Lets `db rotate-root` see whether child namespaces exist, whose connections it cannot search. */
+const LIST_NAMESPACES_RULE: PolicyRule = ['sys/namespaces', 'list'];
+
+function buildAdminRules(setup: DatabaseSetup): readonly PolicyRule[] {
   const { name } = setup.connection;
-  add(adminPolicy(setup.mount, name), [
+  return [
     // To find other connections with the same account, which a rotation would lock out.
     ['sys/mounts', 'read'],
     [`${setup.mount}/config`, 'list'],
@@ -73,8 +81,7 @@ export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<str
     // A credential is issued and revoked to verify that Vault can log in.
     ...setup.roles.map((role) => [`${setup.mount}/creds/${role.name}`, 'read'] as const),
     ...LEASE_RULES,
-  ]);
-  return policies;
+  ];
 }
 
 function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[] {
@@ -90,6 +97,26 @@ function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[]
 }
 
 const POLICY_PATH_PREFIX = 'sys/policies/acl/';
+
+/**
+ * Marks the admin policy as unchanged if it is exactly the policy of earlier releases, which lacks
+ * `LIST_NAMESPACES_RULE`. Otherwise an upgrade of quorate would make `db setup --check` report drift.
+ * @throws as `diffResource`.
+ */
+export async function acceptEarlierAdminPolicy(
+  session: PeerSession,
+  setup: DatabaseSetup,
+  changes: readonly ResourceChange[],
+  signal: AbortSignal,
+): Promise<readonly ResourceChange[]> {
+  const path = POLICY_PATH_PREFIX + adminPolicy(setup.mount, setup.connection.name);
+  const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
+  if (index < 0) return changes;
+  const earlierPolicy = createVaultResource(path, { policy: renderPolicyHcl(buildAdminRules(setup)) });
+  const comparison = await diffResource(session, earlierPolicy, signal);
+  return comparison.state === 'same' ? changes.with(index, comparison) : changes;
+}
+
 /** Extracts the mount and the role from the text of a setup's policy. */
 const CREDS_PATH_PATTERN = /path "([a-z0-9_-]+)\/creds\/([a-z0-9_-]+)"/;
 

@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
+import { itOn } from '../../support/only-on.ts';
 import { errorCode } from '../../support/quorate.ts';
 import { CLI } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -48,6 +49,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db rotate-root on %s', (engin
     const env = await shared().withPolicies('quorate-db-database-app-admin');
     const first = await rotate(['--yes', ...old], env);
     expect(first.status, first.stderr).toBe(0);
+    expect(first.stderr).not.toContain('namespace');
     expect(JSON.parse(first.stdout)).toEqual({
       connection: 'database/app',
       account: 'quorate_admin',
@@ -249,6 +251,19 @@ describe.each(['postgresql', 'mariadb'] as const)('db rotate-root on %s', (engin
       expect(narrow.status, narrow.stderr).toBe(0);
       expect(narrow.stderr).toMatch(/may not read .*database\/config/);
       await begin();
+    });
+
+    itOn('openbao')('names the child namespaces that it does not search', async () => {
+      await begin();
+      const { cluster, rootToken: token } = shared().live;
+      expect((await callPeer(cluster, 0, 'POST', 'sys/namespaces/north', { token, body: {} })).status).toBe(200);
+      try {
+        const { stderr } = await rotate([], await shared().withPolicies('quorate-db-database-app-admin'));
+        expect(stderr).toContain('north/');
+        expect(stderr).not.toContain('sys/namespaces');
+      } finally {
+        await callPeer(cluster, 0, 'DELETE', 'sys/namespaces/north', { token });
+      }
     });
 
     it('does not verify the password with a role of another connection', async () => {

@@ -69,6 +69,19 @@ describe.each(['postgresql', 'mariadb'] as const)('db setup for %s', (engine) =>
     expect((await setup('--check')).status).toBe(0);
   });
 
+  it('accepts the admin policy of earlier releases, but no other change to it', async () => {
+    const path = 'sys/policies/acl/quorate-db-database-app-admin';
+    const current = String(at((await asRoot(shared(), 'GET', path)).body, 'data', 'policy'));
+    const earlier = current.replace('path "sys/namespaces" {\n  capabilities = ["list"]\n}\n', '');
+    expect(earlier).not.toBe(current);
+    await asRoot(shared(), 'POST', path, { policy: earlier });
+    expect((await setup('--check')).status).toBe(0);
+    await asRoot(shared(), 'POST', path, { policy: earlier.replace('sys/mounts', 'sys/*') });
+    expect((await setup('--check')).status).toBe(5);
+    expect((await setup('--yes')).status).toBe(0);
+    expect(at((await asRoot(shared(), 'GET', path)).body, 'data', 'policy')).toBe(current);
+  });
+
   it('finds what somebody changed, repairs it, and needs no password for that', async () => {
     await asRoot(shared(), 'POST', 'database/config/app', { allowed_roles: ['*'] });
     await asRoot(shared(), 'POST', 'database/roles/read', {

@@ -45,9 +45,10 @@ it('finds whoever has the same account, in every engine that it may see', async 
     'LIST team/db/config': false,
     'LIST sys/namespaces': { keys: ['north/'] },
   });
-  const { found, unseen } = await findConnectionsSharingDatabaseAccount(caller, connection, {});
+  const { found, unseen, namespaces } = await findConnectionsSharingDatabaseAccount(caller, connection, {});
   expect(found.map(({ name }) => name)).toEqual(['database/shop', 'database/old']);
-  expect(unseen).toEqual(['team/db/config', 'the namespace north/']);
+  expect(unseen).toEqual(['team/db/config']);
+  expect(namespaces).toEqual(['north/']);
 });
 
 it('refuses what is or may be at the same server, unless somebody says that it is not', async () => {
