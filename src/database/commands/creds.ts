@@ -54,8 +54,8 @@ export const command = defineCommand({
     },
     { command: 'eval "$(quorate db creds app-read --format env)"', text: 'sets PGUSER, PGPASSWORD... in this shell' },
     {
-      command: 'quorate db creds app-read --format github --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',
-      text: 'sets variables for later workflow steps, masked in the log; a re-run of the job gets the same credential',
+      command: 'quorate db creds app-read --format github --idempotency-key "$JOB_KEY"',
+      text: 'sets masked variables for later steps; a re-run gets the same credential',
     },
   ],
   async run(context, values, [role = '']) {

@@ -56,7 +56,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate db doctor app-read --setup app.yaml --job-length 20m',
-      text: 'creates a credential, logs in, tests its privileges, revokes it and verifies the revocation; exit 5 on a problem',
+      text: 'tests the login, privileges and revocation; exit 5 on a problem',
     },
     {
       command: 'quorate db doctor app-read --expect read-only --admin dba',

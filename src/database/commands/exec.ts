@@ -50,7 +50,7 @@ export const command = defineCommand({
       text: 'runs ./migrate.sh with PGUSER, PGPASSWORD... (or MYSQL_...) set',
     },
     {
-      command: 'quorate db exec app-read --preset url --prove --receipt receipt.json -- npm test',
+      command: 'quorate db exec app-read --preset url --prove -- npm test',
       text: 'sets DATABASE_URL; afterwards verifies that the user can no longer log in',
     },
     {
@@ -58,7 +58,7 @@ export const command = defineCommand({
       text: 'passes the password in a pgpass file, not in the environment',
     },
     {
-      command: 'quorate db exec app-read --login jwt,role=ci,variable=VAULT_ID_TOKEN -- npm test',
+      command: 'quorate db exec app-read --login jwt,role=ci,variable=ID_TOKEN -- npm test',
       text: "in a CI job: logs in with the CI system's ID token",
     },
   ],

@@ -52,8 +52,8 @@ export const command = defineCommand({
       text: 'revokes one lease; exit 5 if the revocation cannot be confirmed',
     },
     {
-      command: 'quorate db revoke --role app-read --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',
-      text: 'revokes the credential that quorate db creds issued for this idempotency key',
+      command: 'quorate db revoke --role app-read --idempotency-key "$JOB_KEY"',
+      text: 'revokes the credential that db creds issued for this idempotency key',
     },
   ],
   async run(context, values, ids) {

@@ -77,12 +77,12 @@ export const command = defineCommand({
   options,
   examples: [
     {
-      command: 'quorate db rotate-root app --second-admin dba --old-password-file admin.password',
+      command: 'quorate db rotate-root app --second-admin dba --old-password-file old.txt',
       text: "asks for dba's password; verifies that the old password no longer works",
     },
     {
-      command: 'quorate db rotate-root app --second-admin dba --second-admin-password-file dba --yes --repair',
-      text: 'rotates without prompts, for a job; if it is interrupted, run the same command again',
+      command: 'quorate db rotate-root app --second-admin dba --repair',
+      text: "resets Vault's database password if an interrupted rotation lost it",
     },
   ],
   async run(context, values, [connectionArgument = '']) {

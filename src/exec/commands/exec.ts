@@ -16,11 +16,11 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --cert web,common-name=app.internal --reload SIGHUP -- ./server',
-      text: 'sets TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE, and renews those files before they expire',
+      text: 'sets TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE, and renews the files',
     },
     {
       command: 'quorate exec --ssh admin,principal=deploy -- ssh deploy@web.internal uptime',
-      text: 'runs ssh with a signed key that is in a private ssh-agent, and never on disk',
+      text: 'runs ssh with a signed key in a private ssh-agent, never on disk',
     },
     {
       command: 'quorate exec --transit payments -- ./server',
@@ -32,7 +32,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --read rabbitmq/creds/app,prefix=AMQP_ -- ./worker',
-      text: 'sets AMQP_USERNAME and AMQP_PASSWORD from any secrets engine; revoked afterwards',
+      text: 'sets AMQP_USERNAME and AMQP_PASSWORD, and revokes the lease afterwards',
     },
     {
       command: 'quorate exec --db app-read --db reports,prefix=REPORTS_ -- ./export.sh',
@@ -40,7 +40,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --env-file .env -- npm start',
-      text: 'resolves secret references in .env, such as DB_PASSWORD=kv://secret/app/password',
+      text: 'resolves references in .env, such as DB_PASSWORD=kv://secret/app/password',
     },
     {
       command: 'quorate exec --db app-read --kv secret/app --watch -- ./server',

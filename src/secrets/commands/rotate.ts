@@ -44,7 +44,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate secrets rotate secret/stripe --undo ./revoke-key -- ./new-key',
-      text: 'stores the fields that ./new-key prints, such as {"api-key": "..."}; other fields are unchanged',
+      text: 'updates only the fields that ./new-key prints, such as {"api-key": "..."}',
     },
   ],
   async run(context, values, [path = '', ...programArguments]) {
