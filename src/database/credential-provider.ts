@@ -46,7 +46,7 @@ export interface DatabaseCredentialSpec {
   /** Whether the database itself has to confirm the revocation. */
   readonly prove: boolean;
   /** Returns the address at which quorate itself logs in to the database, if it is known. */
-  readonly place: () => Promise<DatabaseLoginTarget | undefined>;
+  readonly resolveLoginTarget: () => Promise<DatabaseLoginTarget | undefined>;
   /** Receives the full report of the program's last credential. */
   readonly onReceipt?: ((receipt: DatabaseLeaseReport) => void) | undefined;
 }
@@ -56,7 +56,7 @@ export function createDatabaseCredentialProvider(
   spec: DatabaseCredentialSpec,
   context: CredentialProviderContext,
 ): CredentialProvider {
-  const { mount, role, prove, place } = spec;
+  const { mount, role, prove, resolveLoginTarget } = spec;
   const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
   const name = `${mount}/${role}`;
   const source = createDatabaseSecretSource(mount, role);
@@ -87,7 +87,7 @@ export function createDatabaseCredentialProvider(
       isLast,
       prove: shouldProve,
       timeoutMs: revokeTimeoutMs,
-      place: () => place().catch(() => undefined),
+      resolveLoginTarget: () => resolveLoginTarget().catch(() => undefined),
       issueAnother: () => issueDatabaseCredential(active.token.session, mount, role),
       warn,
     });
@@ -121,7 +121,8 @@ export function createDatabaseCredentialProvider(
           ...(input === undefined ? {} : { input }),
           secrets: listValuesToMask(fields),
           async install() {
-            if (prove && options.previous === undefined) await assertProvable(await place(), active.secret);
+            if (prove && options.previous === undefined)
+              await assertProvable(await resolveLoginTarget(), active.secret);
             await write?.();
             isDelivered = true;
           },

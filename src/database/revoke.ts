@@ -22,7 +22,7 @@ interface RevokeRequest {
   readonly isLast: boolean;
   readonly prove: boolean;
   readonly timeoutMs: number;
-  readonly place: () => Promise<DatabaseLoginTarget | undefined>;
+  readonly resolveLoginTarget: () => Promise<DatabaseLoginTarget | undefined>;
   /** Issues another user of the role, which can see the objects and sessions of a disabled one. */
   readonly issueAnother: () => Promise<DatabaseCredential>;
   readonly warn: (text: string) => void;
@@ -90,9 +90,9 @@ interface DisabledUser {
 /** Logs in as the user, removes its password and terminates its other sessions. */
 async function disableUser(
   credential: DatabaseCredential,
-  { place, prove, timeoutMs, warn }: RevokeRequest,
+  { resolveLoginTarget, prove, timeoutMs, warn }: RevokeRequest,
 ): Promise<DisabledUser> {
-  const loginTarget = await place();
+  const loginTarget = await resolveLoginTarget();
   if (loginTarget === undefined) return { closed: false, owns: [] };
   const [{ openDynamicUserSession }, databases] = await Promise.all([
     import('./verify-user-revoked.ts'),
@@ -125,7 +125,7 @@ async function checkRevocationInDatabase(
   if (session !== undefined) return session.ask();
   if (!isLoginRejected) return { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
   // The user was already dropped, or the program changed its password. Either way, its sessions may still be open.
-  const engine = (await request.place())?.target.engine;
+  const engine = (await request.resolveLoginTarget())?.target.engine;
   // These databases close or deauthenticate a deleted user's sessions themselves.
   if (engine === 'redis' || engine === 'mongodb') return { login: 'refused', session: 'none' };
   const sessions = await queryAsAnotherUser(active, request, (access) =>
@@ -160,10 +160,10 @@ async function findObjects(
  */
 async function queryAsAnotherUser<T>(
   active: ActiveLease<DatabaseCredential>,
-  { place, issueAnother }: RevokeRequest,
+  { resolveLoginTarget, issueAnother }: RevokeRequest,
   query: (access: DatabaseAccess) => Promise<T>,
 ): Promise<T | undefined> {
-  const loginTarget = await place();
+  const loginTarget = await resolveLoginTarget();
   if (loginTarget?.target.engine !== 'postgresql') return undefined;
   try {
     const as = await issueAnother();

@@ -41,7 +41,10 @@ export async function openDatabaseSessionMonitor(
   const { username } = credential;
   const password = credential.password.clone();
   const logIn = (): Promise<DatabaseSession> =>
-    databases.open(target, username, password, { timeout: LOGIN_TIMEOUT_MS, statementTimeout: LOGIN_TIMEOUT_MS });
+    databases.open(target, username, password, {
+      loginTimeoutMs: LOGIN_TIMEOUT_MS,
+      statementTimeoutMs: LOGIN_TIMEOUT_MS,
+    });
   let stateWithoutSession: 'none' | 'unknown' = 'unknown';
   const session = await logIn().catch((error: unknown) => {
     if (isQuorateError(error, 'database-denied')) stateWithoutSession = 'none';
@@ -132,8 +135,8 @@ export async function openAndTestDatabaseSession(
   { username, password }: DatabaseCredential,
 ): Promise<DatabaseSession> {
   const session = await databases.open(target, username, password, {
-    timeout: LOGIN_TIMEOUT_MS,
-    statementTimeout: STATEMENT_TIMEOUT_MS,
+    loginTimeoutMs: LOGIN_TIMEOUT_MS,
+    statementTimeoutMs: STATEMENT_TIMEOUT_MS,
   });
   try {
     await session.query(LIVENESS_QUERIES[target.engine]);

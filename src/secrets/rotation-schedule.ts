@@ -45,20 +45,20 @@ export interface RotationSchedule {
   /** Milliseconds since 1970. */
   readonly now: number;
   /** The rotation interval in seconds for secrets without `rotate-every`. */
-  readonly every: number | undefined;
+  readonly defaultIntervalSeconds: number | undefined;
   /** A secret that becomes due within this many seconds is `soon`. */
-  readonly within: number;
+  readonly warningWindowSeconds: number;
 }
 
 /** Returns a secret's rotation status, and its due date in milliseconds since 1970 if known. */
 export function evaluateRotationDue(
   { rotateEvery, written }: SecretMetadata,
-  { now, every, within }: RotationSchedule,
+  { now, defaultIntervalSeconds, warningWindowSeconds }: RotationSchedule,
 ): { readonly state: SecretRotationStatus; readonly due: number | undefined } {
-  const interval = rotateEvery === undefined ? every : parseDuration(rotateEvery);
+  const interval = rotateEvery === undefined ? defaultIntervalSeconds : parseDuration(rotateEvery);
   if (interval === undefined) return { state: rotateEvery === undefined ? 'unscheduled' : 'unclear', due: undefined };
   const due = written + interval * 1000;
   // An unparsable creation time must not count as `good`.
   if (Number.isNaN(due)) return { state: 'unclear', due: undefined };
-  return { state: due <= now ? 'due' : due <= now + within * 1000 ? 'soon' : 'good', due };
+  return { state: due <= now ? 'due' : due <= now + warningWindowSeconds * 1000 ? 'soon' : 'good', due };
 }

@@ -27,7 +27,7 @@ it.each([
     isLast: true,
     prove: true,
     timeoutMs: 0,
-    place: () => Promise.resolve({ databases: () => Promise.resolve(databases), target }),
+    resolveLoginTarget: () => Promise.resolve({ databases: () => Promise.resolve(databases), target }),
     issueAnother: () => Promise.reject(new QuorateError('denied', 'permission denied')),
     warn: () => undefined,
   });

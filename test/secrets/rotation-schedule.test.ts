@@ -50,7 +50,7 @@ describe('a secret', () => {
     ...{ written: now - days * DAY, rotateEvery },
   });
   const judged = (secret: SecretMetadata, every?: number, within = 0): string =>
-    evaluateRotationDue(secret, { now, every, within }).state;
+    evaluateRotationDue(secret, { now, defaultIntervalSeconds: every, warningWindowSeconds: within }).state;
 
   it('is due when its time is over, by its own word first', () => {
     expect(judged(aged(90, '90d'))).toBe('due');

@@ -47,13 +47,17 @@ export async function resolveConnectionAddress(
 ): Promise<DatabaseAddress> {
   if (values.target !== undefined) {
     const requestedAddress = requireSingleHost(parseDatabaseAddress(values.target));
-    const given = values['database-ca'] ?? (requestedAddress.caFile === undefined ? setupCa : undefined);
-    return resolveDatabaseTlsFiles(context, requestedAddress, { given });
+    const explicitCaFile = values['database-ca'] ?? (requestedAddress.caFile === undefined ? setupCa : undefined);
+    return resolveDatabaseTlsFiles(context, requestedAddress, { explicitCaFile });
   }
-  const given = values['database-ca'] ?? setupCa;
+  const explicitCaFile = values['database-ca'] ?? setupCa;
   if (target !== undefined) {
     const adopt = (pem: string): Promise<Pick<DatabaseAddress, 'authority'>> => Promise.resolve({ authority: pem });
-    return resolveDatabaseTlsFiles(context, requireSingleHost(target), { given, theirs: authority, adopt });
+    return resolveDatabaseTlsFiles(context, requireSingleHost(target), {
+      explicitCaFile,
+      vaultCaPem: authority,
+      adopt,
+    });
   }
   // Throws an error that explains why the settings give no usable address.
   return parseConnectionSettings(settings);
@@ -62,9 +66,9 @@ export async function resolveConnectionAddress(
 /** The sources for a database's CA certificate, besides its address. */
 interface DatabaseCaSources {
   /** The CA file from `--database-ca` or the setup file. */
-  readonly given: string | undefined;
+  readonly explicitCaFile: string | undefined;
   /** The PEM CA certificate with which Vault verifies the database, if Vault returns it. */
-  readonly theirs?: string | undefined;
+  readonly vaultCaPem?: string | undefined;
   /**
    * Adopts Vault's CA certificate if this machine does not already trust it. If absent, an untrusted CA is an error.
    */
@@ -91,15 +95,16 @@ export async function resolveDatabaseTlsFiles(
 async function resolveDatabaseCa(
   context: CommandContext,
   target: DatabaseAddress,
-  { given, theirs, adopt }: DatabaseCaSources,
+  { explicitCaFile, vaultCaPem, adopt }: DatabaseCaSources,
 ): Promise<DatabaseAddress> {
   const { caFile: addressCaFile, ...address } = target;
-  if (given !== undefined) return { ...address, caFile: await requirePemFile(resolve(context.cwd, given)) };
+  if (explicitCaFile !== undefined)
+    return { ...address, caFile: await requirePemFile(resolve(context.cwd, explicitCaFile)) };
   const verifies = target.tls === 'verify-ca' || target.tls === 'verify-full';
   if (!verifies || target.host.startsWith('/')) return target;
   const isLibpq = target.engine === 'postgresql';
   // ~/.postgresql/root.crt may be for other databases, so Vault's CA for this database takes precedence.
-  const homeCaFile = isLibpq && theirs === undefined ? findLibpqHomeFile(context, 'root.crt') : undefined;
+  const homeCaFile = isLibpq && vaultCaPem === undefined ? findLibpqHomeFile(context, 'root.crt') : undefined;
   const configuredCaFile = [addressCaFile, isLibpq ? context.env['PGSSLROOTCERT'] : undefined, homeCaFile].find(
     (one) => one !== undefined && one !== '',
   );
@@ -107,14 +112,14 @@ async function resolveDatabaseCa(
     return { ...address, caFile: configuredCaFile };
   const files = findCaBundleFiles(context.env);
   const [first] = files;
-  if (theirs !== undefined) {
-    const vaultCertificates = extractCertificates(Buffer.from(theirs)).map(stripWhitespace);
+  if (vaultCaPem !== undefined) {
+    const vaultCertificates = extractCertificates(Buffer.from(vaultCaPem)).map(stripWhitespace);
     for (const caFile of files) {
       const trusted = new Set(extractCertificates(Buffer.from(await readCertificates(caFile))).map(stripWhitespace));
       if (vaultCertificates.some((one) => trusted.has(one))) return { ...address, caFile };
     }
     if (adopt === undefined) throw untrustedCaError(target);
-    return { ...address, ...(await adopt(theirs)) };
+    return { ...address, ...(await adopt(vaultCaPem)) };
   }
   // Node's drivers have built-in CAs.
   if (first === undefined) return address;

@@ -40,7 +40,7 @@ export async function prepareDatabaseCredentialProvider(
 
   return (run) => {
     const resolver = resolveDatabaseAddressForExec(context, options, {
-      caller: run.login.session,
+      session: run.login.session,
       mount,
       role,
       mapping,
@@ -58,7 +58,7 @@ export async function prepareDatabaseCredentialProvider(
       mapping: async (target) =>
         mapping ?? (descriptor === undefined ? await getDefaultEnvVariableMapping(target) : {}),
       file: file === undefined ? undefined : { kind: file as CredentialFileKind, folder: resolver.folder },
-      async place() {
+      async resolveLoginTarget() {
         const target = proveAt ?? (await resolver.target);
         return target === undefined ? undefined : { target, databases: loadDatabaseDrivers };
       },
@@ -89,6 +89,6 @@ async function parseProofTarget(
     import('./connection-options.ts'),
   ]);
   return resolveDatabaseTlsFiles(context, requireSingleHost(parseDatabaseAddress(url)), {
-    given: options['database-ca'],
+    explicitCaFile: options['database-ca'],
   });
 }

@@ -30,7 +30,7 @@ export interface DatabaseAddressOptionValues {
 }
 
 interface TargetSearch {
-  readonly caller: VaultSession;
+  readonly session: VaultSession;
   readonly mount: string;
   readonly role: string;
   /** Undefined to use the database type's default variables. */
@@ -63,15 +63,15 @@ const NON_TLS_FIELDS: readonly CredentialFieldName[] = [
 export async function resolveDatabaseAddress(
   context: CommandContext,
   values: DatabaseAddressOptionValues,
-  { caller, mount, role, mapping, signal }: TargetSearch,
+  { session, mount, role, mapping, signal }: TargetSearch,
   { kind, isWhole, isData, adopt }: CredentialDeliveryOptions,
 ): Promise<DatabaseAddress> {
-  const { preset = [], 'database-ca': given, prove = false } = values;
+  const { preset = [], 'database-ca': explicitCaFile, prove = false } = values;
   const discovered: DiscoveredDatabaseAddress =
     values.target === undefined
-      ? await discoverDatabaseAddress(caller, mount, role, signal)
+      ? await discoverDatabaseAddress(session, mount, role, signal)
       : { target: parseDatabaseAddress(values.target), authority: undefined };
-  const { target, authority: theirs } = discovered;
+  const { target, authority: vaultCaPem } = discovered;
   assertOutputOptionsMatchDatabase(target.engine, {
     presets: preset,
     hasNames: values.env !== undefined,
@@ -89,9 +89,9 @@ export async function resolveDatabaseAddress(
   // Redis clients have no common setting for a CA file, so for Redis the CA is needed only if quorate logs in or can
   // write it to a file.
   const needsCa = logsIn || ((isWhole || hasTlsField) && (target.engine !== 'redis' || adopt !== undefined));
-  if (!needsCa && given === undefined) return target;
+  if (!needsCa && explicitCaFile === undefined) return target;
   try {
-    return await resolveDatabaseTlsFiles(context, target, { given, theirs, ...omitUndefined({ adopt }) });
+    return await resolveDatabaseTlsFiles(context, target, { explicitCaFile, vaultCaPem, ...omitUndefined({ adopt }) });
   } catch (error) {
     if (logsIn || !isQuorateError(error, 'database-authority-unknown')) throw error;
     context.output.warn(`${error.message}. If the program does not trust that CA either, pass --database-ca FILE.`);

@@ -72,18 +72,14 @@ export const command = defineCommand({
           await import('../../core/files/secret-file-writer.ts')
         ).createFileSink(resolve(context.cwd, values.receipt));
       }
-      const {
-        session: caller,
-        own,
-        accessor,
-      } = await logInToCluster(context, values, { unchecked: true, lasting: true });
+      const { session, own, accessor } = await logInToCluster(context, values, { unchecked: true, lasting: true });
       try {
         const { signal } = context;
-        const target = await resolveTargetForFormat(context, values, format, { caller, mount, role, mapping, signal });
+        const target = await resolveTargetForFormat(context, values, format, { session, mount, role, mapping, signal });
         const key = values['idempotency-key'];
         const credential = await (key === undefined
-          ? issueWithoutIdempotencyKey(context, caller, mount, role)
-          : (await import('../idempotency.ts')).issueDatabaseCredentialIdempotently(caller, {
+          ? issueWithoutIdempotencyKey(context, session, mount, role)
+          : (await import('../idempotency.ts')).issueDatabaseCredentialIdempotently(session, {
               mount,
               role,
               key,
@@ -101,7 +97,7 @@ export const command = defineCommand({
             text.wipe();
           }
         } catch (error) {
-          await revokeUndeliveredCredential(context, caller, credential, key);
+          await revokeUndeliveredCredential(context, session, credential, key);
           throw error;
         } finally {
           credential.password.wipe();
@@ -109,7 +105,7 @@ export const command = defineCommand({
       } catch (error) {
         // No credential depends on a token that was created only for this request, so revoke it.
         if (own && values['idempotency-key'] === undefined) {
-          await (await import('../../vault/auth/token-lifecycle.ts')).tryRevokeOwnToken(caller, accessor);
+          await (await import('../../vault/auth/token-lifecycle.ts')).tryRevokeOwnToken(session, accessor);
         }
         throw error;
       }

@@ -67,15 +67,15 @@ export const command = defineCommand({
     const mount = parseDatabaseMount(values.mount);
     const role = parseDatabaseRoleName(roleArgument);
     const { 'job-length': length } = values;
-    const jobLength = length === undefined ? undefined : parseDurationSeconds('job-length', length);
+    const jobLengthSeconds = length === undefined ? undefined : parseDurationSeconds('job-length', length);
     const { expectation, ca, logins = [] } = await loadRoleExpectations(context, values, role);
-    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
+    const { session: vault } = await logInToCluster(context, values, { unchecked: true });
     const admin = await promptForAdmin(context, values);
     try {
       const databases = await loadDatabaseDrivers();
       const { findings, droppable, target } = await context.output.progress('checking the role', () =>
         checkDatabaseRole({
-          ...{ caller, mount, role, databases, expectation, jobLength, logins, signal: context.signal },
+          ...{ vault, mount, role, databases, expectation, jobLengthSeconds, logins, signal: context.signal },
           admin: admin?.open,
           target: (connection) => resolveConnectionAddress(context, connection, values, ca),
         }),

@@ -95,25 +95,25 @@ export const command = defineCommand({
         hint: 'Name one with --second-admin. If Vault fails to store the new password, only another database administrator can reset it.',
       });
     }
-    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
+    const { session } = await logInToCluster(context, values, { unchecked: true });
     const secrets: Secret[] = [];
     const wipeOnExit = (secret: Secret): Secret => {
       secrets.push(secret);
       return secret;
     };
     try {
-      const connection = await readDatabaseConnection(caller, mount, name, { signal: context.signal });
+      const connection = await readDatabaseConnection(session, mount, name, { signal: context.signal });
       assertPasswordSurvivesRestart(connection);
       assertUsesPassword(connection);
       const { described, ca } = await readSetups(context, values.setup ?? [], connection);
-      await assertNoOtherConnectionUsesAccount(context, caller, values, { connection, described });
+      await assertNoOtherConnectionUsesAccount(context, session, values, { connection, described });
       const scramCommand = getEnableScramCommand(connection);
       if (scramCommand !== undefined) {
         context.output.warn(
           `the database receives the new password in plaintext and may log it. To prevent that, first run: ${scramCommand}`,
         );
       }
-      const role = await selectTestRole(context, caller, values, connection);
+      const role = await selectTestRole(context, session, values, connection);
       const target = await resolveConnectionAddress(context, connection, values, ca);
       const databases = await loadDatabaseDrivers();
       const oldFile = values['old-password-file'];
@@ -127,7 +127,7 @@ export const command = defineCommand({
       const second = await connectAsSecondAdmin(databases, { target, user, password, account: connection.username });
       try {
         const result = await rotateDatabaseRootPassword({
-          ...{ caller, connection, role, second, old, patience: timeoutSeconds * 1000, signal: context.signal },
+          ...{ session, connection, role, second, old, timeoutMs: timeoutSeconds * 1000, signal: context.signal },
           acceptSessions: values['accept-sessions'] === true,
           agree: () => requireConfirmation(context, values.yes === true, passwordQuestion(connection)),
           agreeRepair: () => confirmRepair(context, values, connection),

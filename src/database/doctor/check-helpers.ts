@@ -11,14 +11,14 @@ import type { UsernamePattern } from './orphaned-users.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
 export interface DatabaseDoctorRequest {
-  readonly caller: VaultSession;
+  readonly vault: VaultSession;
   readonly mount: string;
   readonly role: string;
   readonly databases: DatabaseConnector;
   readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseAddress>;
   readonly expectation: DatabaseRoleTemplateName | undefined;
   /** A job's typical duration, in seconds. */
-  readonly jobLength: number | undefined;
+  readonly jobLengthSeconds: number | undefined;
   /** The token lifetimes of the auth roles that the setup file defines for this role. */
   readonly logins: readonly TokenLifetime[];
   /** Opens an administrator's session, to list users where a dynamic user cannot (MySQL). */
@@ -71,8 +71,8 @@ export async function readDatabaseRole(
   const statements = (name: string): readonly string[] => (Array.isArray(data[name]) ? data[name].map(String) : []);
   return {
     connection: String(data['db_name']),
-    defaultTtl: Number(data['default_ttl'] ?? 0),
-    maxTtl: Number(data['max_ttl'] ?? 0),
+    defaultTtlSeconds: Number(data['default_ttl'] ?? 0),
+    maxTtlSeconds: Number(data['max_ttl'] ?? 0),
     creation: statements('creation_statements'),
     revocation: statements('revocation_statements'),
   };

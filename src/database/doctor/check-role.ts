@@ -41,15 +41,15 @@ interface DatabaseRoleReport {
  * `cancelled`, or `credential-reply-lost` if cancelled during a credential request.
  */
 export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise<DatabaseRoleReport> {
-  const { caller, mount, role, jobLength, signal } = request;
-  const live = await readDatabaseRole(caller, mount, role, signal);
-  const connection = await readDatabaseConnection(caller, mount, live.connection, { signal });
+  const { vault, mount, role, jobLengthSeconds, signal } = request;
+  const live = await readDatabaseRole(vault, mount, role, signal);
+  const connection = await readDatabaseConnection(vault, mount, live.connection, { signal });
   const target = await request.target(connection);
   const userTarget = withMongodbAuthSource(target, live.creation);
-  const tokenLifetime = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
+  const tokenLifetime = await measureOwnTokenLifetime(vault, jobLengthSeconds ?? live.defaultTtlSeconds, { signal });
   const findings: Finding[] = [
-    ...checkRoleTtls(live, jobLength),
-    ...checkTokenLifetimes([tokenLifetime, ...request.logins], live, jobLength),
+    ...checkRoleTtls(live, jobLengthSeconds),
+    ...checkTokenLifetimes([tokenLifetime, ...request.logins], live, jobLengthSeconds),
   ];
   const scramCommand = getEnableScramCommand(connection);
   if (scramCommand !== undefined) {
@@ -84,7 +84,7 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
       await checkRevocation(request, { target: userTarget, credential, hasEntered: session !== undefined }, findings);
     } catch (error) {
       // Revoke the test credential before reporting any error.
-      await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+      await revokeDatabaseLease(vault, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
       throw error;
     } finally {
       credential.password.wipe();
@@ -95,11 +95,11 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
 }
 
 async function issueTestCredential(
-  { caller, mount, role, signal }: DatabaseDoctorRequest,
+  { vault, mount, role, signal }: DatabaseDoctorRequest,
   findings: Finding[],
 ): Promise<DatabaseCredential | undefined> {
   try {
-    const credential = await issueDatabaseCredential(caller, mount, role, { signal });
+    const credential = await issueDatabaseCredential(vault, mount, role, { signal });
     findings.push(okFinding('issue', `the server created ${credential.username}`));
     return credential;
   } catch (error) {
@@ -195,13 +195,13 @@ interface RevocationCheckRequest {
 }
 
 async function checkRevocation(
-  { caller, databases }: DatabaseDoctorRequest,
+  { vault, databases }: DatabaseDoctorRequest,
   { target, credential, hasEntered }: RevocationCheckRequest,
   findings: Finding[],
 ): Promise<void> {
   const monitor = await openDatabaseSessionMonitor(databases, target, credential);
   try {
-    const { tries } = await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    const { tries } = await revokeDatabaseLease(vault, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
     findings.push(
       okFinding('revoke', tries === 1 ? 'the lease is revoked' : `the lease is revoked, after ${tries} attempts`),
     );
@@ -265,12 +265,12 @@ async function listDynamicUsers(
  * is already listed.
  */
 async function checkLeasesAndOrphans(
-  { caller, mount, admin, signal }: DatabaseDoctorRequest,
+  { vault, mount, admin, signal }: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,
   users: readonly DynamicDatabaseUser[] | undefined,
   findings: Finding[],
 ): Promise<readonly DynamicDatabaseUser[]> {
-  const leases = await listDatabaseLeases(caller, mount, [], { signal }).catch((error: unknown) => {
+  const leases = await listDatabaseLeases(vault, mount, [], { signal }).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     findings.push(
       warningFinding(

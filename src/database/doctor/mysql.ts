@@ -169,13 +169,13 @@ export async function checkMysqlObjectsSurviveRevocation(
   const created: TestObject[] = [];
   for (const one of testObjects) if (await canExecuteSql(session, one.make)) created.push(one);
   if (created.length === 0) return;
-  await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
+  await revokeDatabaseLease(request.vault, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
     (error: unknown) => {
       // The revocation is retried and reported at the end.
       if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     },
   );
-  const secondCredential = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+  const secondCredential = await issueDatabaseCredential(request.vault, request.mount, request.role, {
     signal: request.signal,
   });
   try {
@@ -204,7 +204,7 @@ export async function checkMysqlObjectsSurviveRevocation(
     }
   } finally {
     secondCredential.password.wipe();
-    await revokeDatabaseLease(request.caller, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    await revokeDatabaseLease(request.vault, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

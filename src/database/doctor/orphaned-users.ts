@@ -83,7 +83,7 @@ function templateCallToPattern(call: string): string | undefined {
 export interface DynamicDatabaseUser {
   readonly name: string;
   /** The creation time, in seconds since 1970. */
-  readonly made: number;
+  readonly createdAtSeconds: number;
   readonly hasSession: boolean;
   readonly canLogIn: boolean;
 }
@@ -120,7 +120,7 @@ export async function findDynamicUsers(
     if (locked && definers.has(`${name}@${host}`)) continue;
     users.push({
       name,
-      made: Number(timestamp),
+      createdAtSeconds: Number(timestamp),
       hasSession: isSqlTrue(row['busy']),
       canLogIn: isSqlTrue(row['opens']) && !locked,
     });
@@ -159,9 +159,11 @@ export function filterOrphanedUsers(
 ): readonly DynamicDatabaseUser[] {
   const issued = leases.map((one) => Date.parse(one.issued) / 1000);
   return users.filter(
-    ({ made }) =>
-      now - made > MIN_ORPHAN_AGE_SECONDS &&
-      !issued.some((at) => at >= made - LEASE_BEFORE_USER_SECONDS && at <= made + LEASE_AFTER_USER_SECONDS),
+    ({ createdAtSeconds }) =>
+      now - createdAtSeconds > MIN_ORPHAN_AGE_SECONDS &&
+      !issued.some(
+        (at) => at >= createdAtSeconds - LEASE_BEFORE_USER_SECONDS && at <= createdAtSeconds + LEASE_AFTER_USER_SECONDS,
+      ),
   );
 }
 
@@ -172,7 +174,7 @@ export function reportOrphanedUsers(
   if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((user) => {
     const checkId = createNamedCheckId('user', user.name);
-    const createdAt = new Date(user.made * 1000).toISOString();
+    const createdAt = new Date(user.createdAtSeconds * 1000).toISOString();
     const state = user.hasSession ? ', and has an open session' : user.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${createdAt}${state}`;
     const fix =

@@ -220,7 +220,7 @@ export async function checkRevocationOfTableOwner(
     }
   };
   try {
-    await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS / 3 });
+    await revokeDatabaseLease(request.vault, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS / 3 });
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(errorFinding('revocation', TABLE_OWNER_PROBLEM, TABLE_OWNER_FIX));
@@ -230,7 +230,7 @@ export async function checkRevocationOfTableOwner(
     return;
   }
   // Another credential of the role is a member of the table's new owner, so it can drop the table.
-  const secondCredential = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+  const secondCredential = await issueDatabaseCredential(request.vault, request.mount, request.role, {
     signal: request.signal,
   });
   try {
@@ -242,7 +242,7 @@ export async function checkRevocationOfTableOwner(
     );
   } finally {
     secondCredential.password.wipe();
-    await revokeDatabaseLease(request.caller, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    await revokeDatabaseLease(request.vault, secondCredential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

@@ -19,40 +19,43 @@ import { lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
 
 /** A role's TTLs on the server, in seconds. 0 means the mount's default. */
 export interface RoleTtls {
-  readonly defaultTtl: number;
-  readonly maxTtl: number;
+  readonly defaultTtlSeconds: number;
+  readonly maxTtlSeconds: number;
 }
 
-/** Checks that the role's TTLs suit a job of `jobLength` seconds. */
-export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: number | undefined): readonly Finding[] {
-  const summary = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
+/** Checks that the role's TTLs suit a job of that length. */
+export function checkRoleTtls(
+  { defaultTtlSeconds, maxTtlSeconds }: RoleTtls,
+  jobLengthSeconds: number | undefined,
+): readonly Finding[] {
+  const summary = `${formatDuration(defaultTtlSeconds)}, at most ${formatDuration(maxTtlSeconds)}`;
   const findings: Finding[] = [];
-  if (defaultTtl === 0 || maxTtl === 0) {
+  if (defaultTtlSeconds === 0 || maxTtlSeconds === 0) {
     const text =
-      defaultTtl === maxTtl
+      defaultTtlSeconds === maxTtlSeconds
         ? "the role sets no TTLs, so the mount's TTLs apply (32 days by default)"
-        : `the role sets no ${defaultTtl === 0 ? 'default' : 'maximum'} TTL, so the mount's applies (32 days by default)`;
+        : `the role sets no ${defaultTtlSeconds === 0 ? 'default' : 'maximum'} TTL, so the mount's applies (32 days by default)`;
     findings.push(warningFinding('ttl', text, 'Set ttl and max-ttl for the role in the setup file.'));
   }
-  if (jobLength === undefined) {
+  if (jobLengthSeconds === undefined) {
     if (findings.length > 0) return findings;
     return [okFinding('ttl', `${summary}; use --job-length to check whether that is enough for a job`)];
   }
-  const jobDuration = formatDuration(jobLength);
-  if (defaultTtl > jobLength) {
+  const jobDuration = formatDuration(jobLengthSeconds);
+  if (defaultTtlSeconds > jobLengthSeconds) {
     findings.push(
       warningFinding(
         'ttl',
-        `the TTL (${formatDuration(defaultTtl)}) is longer than a job (${jobDuration}): a crashed job's credential stays valid`,
+        `the TTL (${formatDuration(defaultTtlSeconds)}) is longer than a job (${jobDuration}): a crashed job's credential stays valid`,
         'Set a shorter ttl: quorate db exec renews the credential for as long as the job runs.',
       ),
     );
   }
-  if (maxTtl !== 0 && maxTtl < jobLength) {
+  if (maxTtlSeconds !== 0 && maxTtlSeconds < jobLengthSeconds) {
     findings.push(
       errorFinding(
         'max-ttl',
-        `the maximum TTL (${formatDuration(maxTtl)}) is shorter than a job (${jobDuration}): the job will lose its access`,
+        `the maximum TTL (${formatDuration(maxTtlSeconds)}) is shorter than a job (${jobDuration}): the job will lose its access`,
         'Set a longer max-ttl, or split the job.',
       ),
     );
@@ -142,8 +145,8 @@ export async function measureOwnTokenLifetime(
  */
 export function checkTokenLifetimes(
   logins: readonly (TokenLifetime | undefined)[],
-  { defaultTtl }: RoleTtls,
-  jobLength: number | undefined,
+  { defaultTtlSeconds }: RoleTtls,
+  jobLengthSeconds: number | undefined,
 ): readonly Finding[] {
   // This command's token may come from one of the setup file's auth roles. Do not report it twice.
   const authRoleTokens = logins.filter((one) => one?.name !== undefined);
@@ -161,12 +164,12 @@ export function checkTokenLifetimes(
     }
     const checkId = login.name === undefined ? 'login-ttl' : createNamedCheckId('login-ttl', login.name);
     const lifetime = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
-    if (jobLength !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLength) {
-      const text = `the token expires after ${lifetime}, revoking its credentials, but a job takes ${formatDuration(jobLength)}`;
+    if (jobLengthSeconds !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLengthSeconds) {
+      const text = `the token expires after ${lifetime}, revoking its credentials, but a job takes ${formatDuration(jobLengthSeconds)}`;
       return [errorFinding(checkId, text, 'Set a longer ttl under login in the setup file, or split the job.')];
     }
-    if (jobLength === undefined && login.seconds + TTL_TOLERANCE_SECONDS < defaultTtl) {
-      const text = `the token expires after ${lifetime}, revoking its credentials before the role's TTL of ${formatDuration(defaultTtl)}`;
+    if (jobLengthSeconds === undefined && login.seconds + TTL_TOLERANCE_SECONDS < defaultTtlSeconds) {
+      const text = `the token expires after ${lifetime}, revoking its credentials before the role's TTL of ${formatDuration(defaultTtlSeconds)}`;
       return [
         warningFinding(
           checkId,

@@ -66,24 +66,24 @@ export interface DatabaseSession {
 }
 
 export interface DatabaseTimeouts {
-  /** The login timeout in milliseconds. Default 10 s. */
-  readonly timeout?: number;
-  /** The timeout in milliseconds for a statement, which may be waiting for a lock. Default 30 s. */
-  readonly statementTimeout?: number;
+  /** The login timeout. Default 10 s. */
+  readonly loginTimeoutMs?: number;
+  /** The timeout for a statement, which may be waiting for a lock. Default 30 s. */
+  readonly statementTimeoutMs?: number;
 }
 
 export const withDefaultTimeouts = ({
-  timeout = 10_000,
-  statementTimeout = 30_000,
+  loginTimeoutMs = 10_000,
+  statementTimeoutMs = 30_000,
 }: DatabaseTimeouts = {}): Required<DatabaseTimeouts> => ({
-  timeout,
-  statementTimeout,
+  loginTimeoutMs,
+  statementTimeoutMs,
 });
 
 /**
  * Returns the client's timeout. It exceeds the statement timeout, so that the database cancels a slow statement first.
  */
-export const getClientTimeoutMs = (statementTimeout: number): number => 1.2 * statementTimeout;
+export const getClientTimeoutMs = (statementTimeoutMs: number): number => 1.2 * statementTimeoutMs;
 
 /** Logs in to databases, to verify that a credential works or no longer works. */
 export interface DatabaseConnector {

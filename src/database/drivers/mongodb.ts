@@ -27,7 +27,7 @@ export async function openMongodb(
 ): Promise<DatabaseSession> {
   const { host, port, replicaSet, userDatabase = 'admin' } = target;
   const tls = await buildDatabaseTlsOptions(target);
-  const { timeout, statementTimeout } = withDefaultTimeouts(options);
+  const { loginTimeoutMs, statementTimeoutMs } = withDefaultTimeouts(options);
   const errors = new DatabaseErrorFactory('MongoDB', target);
   const client = new MongoClient(`mongodb://${host.includes(':') ? `[${host}]` : host}:${port}/`, {
     auth: { username: user, password: password.exposeText() },
@@ -36,9 +36,9 @@ export async function openMongodb(
     ...(tls === undefined ? { tls: false } : { ...toDriverTlsOptions(tls), tls: true }),
     // A single connection, so that the credential has one session.
     maxPoolSize: 1,
-    connectTimeoutMS: timeout,
-    socketTimeoutMS: statementTimeout,
-    serverSelectionTimeoutMS: timeout,
+    connectTimeoutMS: loginTimeoutMs,
+    socketTimeoutMS: statementTimeoutMs,
+    serverSelectionTimeoutMS: loginTimeoutMs,
     retryReads: false,
     retryWrites: false,
   });
@@ -59,7 +59,7 @@ export async function openMongodb(
         if (error instanceof MongoNetworkTimeoutError) {
           // Discard the connection and its late response. Do not await `close`, which would also wait for the server.
           client.close().catch(() => undefined);
-          throw errors.late(statementTimeout);
+          throw errors.late(statementTimeoutMs);
         }
         if (getErrorCode(error) === UNAUTHORIZED) throw errors.notAllowed();
         throw translateError(error, errors);

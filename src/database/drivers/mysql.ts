@@ -38,7 +38,7 @@ export async function openMysql(
   options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const tls = await buildDatabaseTlsOptions(target);
-  const { timeout, statementTimeout } = withDefaultTimeouts(options);
+  const { loginTimeoutMs, statementTimeoutMs } = withDefaultTimeouts(options);
   const errors = new DatabaseErrorFactory('MariaDB or MySQL', target);
   const connect = (ssl: typeof tls): Promise<mysql.Connection> =>
     mysql.createConnection({
@@ -50,7 +50,7 @@ export async function openMysql(
       ...(target.tls === 'verify-full' && isIP(target.host) !== 0
         ? { stream: () => connectSocketWithHost(target) }
         : {}),
-      connectTimeout: timeout,
+      connectTimeout: loginTimeoutMs,
       // Otherwise the driver generates its parsers with `new Function`.
       disableEval: true,
       supportBigNumbers: true,
@@ -61,7 +61,7 @@ export async function openMysql(
       return connect(undefined);
     });
     connection.on('error', () => undefined);
-    return createSession(connection, errors, statementTimeout);
+    return createSession(connection, errors, statementTimeoutMs);
   } catch (error) {
     throw translateError(error, errors);
   }

@@ -44,7 +44,7 @@ export async function openPostgresql(
   options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const tls = await buildDatabaseTlsOptions(target);
-  const { timeout, statementTimeout } = withDefaultTimeouts(options);
+  const { loginTimeoutMs, statementTimeoutMs } = withDefaultTimeouts(options);
   const connect = async (ssl: pg.ClientConfig['ssl']): Promise<pg.Client> => {
     const client = new pg.Client({
       host: target.host,
@@ -53,8 +53,8 @@ export async function openPostgresql(
       user,
       password: password.exposeText(),
       ssl: ssl ?? false,
-      connectionTimeoutMillis: timeout,
-      query_timeout: getClientTimeoutMs(statementTimeout),
+      connectionTimeoutMillis: loginTimeoutMs,
+      query_timeout: getClientTimeoutMs(statementTimeoutMs),
       application_name: 'quorate',
     });
     // An error on an idle connection is detected at the next query.
@@ -72,7 +72,7 @@ export async function openPostgresql(
       if (target.tls !== 'prefer' || !isTlsUnsupportedError(error)) throw error;
       return connect(undefined);
     });
-    return createSession(client, target, statementTimeout);
+    return createSession(client, target, statementTimeoutMs);
   } catch (error) {
     throw translateError(error, target);
   }

@@ -28,14 +28,14 @@ export async function openRedis(
   options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const tls = await buildDatabaseTlsOptions(target);
-  const { timeout, statementTimeout } = withDefaultTimeouts(options);
+  const { loginTimeoutMs, statementTimeoutMs } = withDefaultTimeouts(options);
   const errors = new DatabaseErrorFactory('Redis or Valkey', target);
   const client = createClient({
     RESP: 2,
     username: user,
     password: password.exposeText(),
     socket: {
-      connectTimeout: timeout,
+      connectTimeout: loginTimeoutMs,
       // Report a lost connection to the caller instead of reconnecting.
       reconnectStrategy: false,
       ...buildSocketOptions(target, tls),
@@ -43,7 +43,7 @@ export async function openRedis(
     ...(target.database === '' ? {} : { database: Number(target.database) }),
     disableClientInfo: true,
     maintNotifications: 'disabled',
-    commandOptions: { timeout: statementTimeout, rejectInFlight: true },
+    commandOptions: { timeout: statementTimeoutMs, rejectInFlight: true },
   });
   // An error on an idle connection is detected at the next command.
   client.on('error', () => undefined);
@@ -62,7 +62,7 @@ export async function openRedis(
         if (error instanceof TimeoutReadError) {
           // Discard the connection, so that a late response is never read.
           client.destroy();
-          throw errors.late(statementTimeout);
+          throw errors.late(statementTimeoutMs);
         }
         if (isNotAllowed(error)) {
           // A denied PING still shows that the session is open.

@@ -20,7 +20,7 @@ import type { DatabaseAccountSession, SecondDatabaseAdmin } from './second-datab
 import { pollUntil } from '../../core/retry.ts';
 
 interface RotateRequest {
-  readonly caller: VaultSession;
+  readonly session: VaultSession;
   readonly connection: DatabaseConnectionConfig;
   /** The role whose credential is issued and revoked to verify the password. */
   readonly role: string;
@@ -37,8 +37,8 @@ interface RotateRequest {
   readonly agreeRepair: () => Promise<void>;
   readonly say: (text: string) => void;
   readonly signal: AbortSignal;
-  /** The time in milliseconds to wait for a database or a Vault server that becomes unreachable during the rotation. */
-  readonly patience: number;
+  /** The time to wait for a database or a Vault server that becomes unreachable during the rotation. */
+  readonly timeoutMs: number;
 }
 
 /** The outcome of a rotation, and its verification. It contains no secrets. */
@@ -71,7 +71,7 @@ const REPLICATION_WAIT_MS = 3_000;
  * could not be determined in time (run it again); as `issueDatabaseCredential`.
  */
 export async function rotateDatabaseRootPassword(request: RotateRequest): Promise<RootRotationResult> {
-  const { caller, connection, second, say, signal } = request;
+  const { session, connection, second, say, signal } = request;
   await second.check();
   const sessionsBefore = await second.sessions();
   if ((await testVaultLogin(request, { signal })) === 'refused') {
@@ -81,7 +81,7 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
     return repair(request, 'refused-before');
   }
   // Each peer has its own database sessions (OpenBao 2.7.2).
-  await caller.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
+  await session.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
   await assertNoOtherSessions(request, sessionsBefore);
   await verifyVaultCanIssue(request);
   const oldPasswordBefore = await testOldPassword(request);
@@ -99,11 +99,11 @@ export async function rotateDatabaseRootPassword(request: RotateRequest): Promis
  * Requests the rotation. Returns undefined on success, or else the error, in which case the rotation may still have
  * happened.
  */
-async function requestRotation({ caller, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
+async function requestRotation({ session, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
   const path = `${connection.mount}/rotate-root/${connection.name}`;
   const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT_MS };
   try {
-    const response = await caller.request('POST', path, {}, options);
+    const response = await session.request('POST', path, {}, options);
     if (response.status < 300) return undefined;
     if (response.status < 500) throw databaseEngineError(`POST ${path}`, response, ADMIN_POLICY_HINT);
     return databaseEngineError(`POST ${path}`, response);
@@ -153,7 +153,7 @@ async function repair(
   request: RotateRequest,
   oldPasswordResult: 'refused' | 'refused-before',
 ): Promise<RootRotationResult> {
-  const { caller, connection, second, say, signal } = request;
+  const { session, connection, second, say, signal } = request;
   await request.agreeRepair();
   const password = generatePassword();
   try {
@@ -168,7 +168,7 @@ async function repair(
       hint: "Check that --target is the connection's database, then run the command again: it first checks which password works.",
     });
   }
-  const { settings } = await readDatabaseConnection(caller, connection.mount, connection.name, { signal });
+  const { settings } = await readDatabaseConnection(session, connection.mount, connection.name, { signal });
   if (!isDeepStrictEqual(settings, connection.settings)) {
     throw new QuorateError(
       'server-response',
@@ -194,12 +194,12 @@ function generatePassword(): Secret {
 }
 
 /** Stores the password in Vault's connection. A lost response is harmless: the next login shows the outcome. */
-async function storePasswordInVault({ caller, connection }: RotateRequest, password: Secret): Promise<void> {
+async function storePasswordInVault({ session, connection }: RotateRequest, password: Secret): Promise<void> {
   const path = `${connection.mount}/config/${connection.name}`;
   const body = { password, verify_connection: true };
   // Not cancellable: the database already has the password, and it is lost unless Vault stores it.
   const options = { timeout: REQUEST_TIMEOUT_MS, repeatable: true };
-  const response = await caller.request('POST', path, body, options).catch((error: unknown) => {
+  const response = await session.request('POST', path, body, options).catch((error: unknown) => {
     if (isNoResponseError(error)) return undefined;
     throw error;
   });
@@ -241,10 +241,10 @@ async function finish(
 }
 
 /** Verifies Vault's password by issuing and revoking a credential, both of which use the account. */
-async function verifyVaultCanIssue({ caller, connection, role, signal }: RotateRequest): Promise<void> {
-  const credential = await issueDatabaseCredential(caller, connection.mount, role, { signal });
+async function verifyVaultCanIssue({ session, connection, role, signal }: RotateRequest): Promise<void> {
+  const credential = await issueDatabaseCredential(session, connection.mount, role, { signal });
   credential.password.wipe();
-  await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT_MS });
+  await revokeDatabaseLease(session, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT_MS });
 }
 
 async function testOldPassword({
@@ -287,11 +287,11 @@ async function assertNoOtherSessions(
  * after a rotation, so a rejection counts only if it persists.
  */
 async function testVaultLogin(
-  { caller, connection }: RotateRequest,
+  { session, connection }: RotateRequest,
   options: VaultRequestOptions,
 ): Promise<ConnectionResetResult> {
   return pollUntil(
-    () => resetDatabaseConnection(caller, connection, options),
+    () => resetDatabaseConnection(session, connection, options),
     (result) => result === 'ok',
     { timeoutMs: REPLICATION_WAIT_MS, intervalMs: POLL_INTERVAL_MS },
   );
@@ -302,8 +302,8 @@ async function testVaultLogin(
  * @throws QuorateError `outcome-unknown` if the database or Vault does not recover in time.
  */
 async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResult> {
-  const { patience, signal } = request;
-  const deadline = Date.now() + patience;
+  const { timeoutMs, signal } = request;
+  const deadline = Date.now() + timeoutMs;
   for (;;) {
     try {
       return await testVaultLogin(request, { timeout: REQUEST_TIMEOUT_MS });

@@ -57,7 +57,7 @@ export const command = defineCommand({
     );
     const evaluated = scan.secrets.map((secret) => ({
       secret,
-      ...evaluateRotationDue(secret, { now, every, within }),
+      ...evaluateRotationDue(secret, { now, defaultIntervalSeconds: every, warningWindowSeconds: within }),
     }));
     const needsAction = ({ secret, state }: EvaluatedSecret): boolean =>
       ACTION_REQUIRED_STATES.has(state) || (values['require-owner'] === true && secret.owner === undefined);

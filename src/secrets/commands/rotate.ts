@@ -84,7 +84,7 @@ export const command = defineCommand({
 interface RotatedSecret {
   readonly session: VaultRequester;
   readonly path: string;
-  readonly place: KvV2Location;
+  readonly location: KvV2Location;
   readonly read: KvV2Entry;
 }
 
@@ -94,8 +94,8 @@ async function openSecret(
   path: string,
   signal: AbortSignal,
 ): Promise<RotatedSecret> {
-  const place = await resolveKvLocation(session, path, signal);
-  const dataPath = `${place.mount}/data/${place.path}`;
+  const location = await resolveKvLocation(session, path, signal);
+  const dataPath = `${location.mount}/data/${location.path}`;
   const missingCapabilities = await fetchMissingCapabilities(current.session, [[dataPath, 'read', 'update']], {
     reading: false,
     signal,
@@ -106,8 +106,8 @@ async function openSecret(
     });
   }
   // This read precedes the read for the program's variables, so a write in between fails the check-and-set.
-  const read = await readKvV2Entry(session, place, signal);
-  if (read.data !== undefined) return { session, path, place, read };
+  const read = await readKvV2Entry(session, location, signal);
+  if (read.data !== undefined) return { session, path, location, read };
   throw new QuorateError('server-error', `there is no secret at ${path}`, {
     hint: `Create the secret first: ${getVaultCliName()} kv put ${path} NAME=VALUE`,
   });
@@ -134,14 +134,14 @@ async function resolveKvLocation(requester: VaultRequester, path: string, signal
  */
 async function storeOrUndo(
   context: CommandContext,
-  { session, path, place, read }: RotatedSecret,
+  { session, path, location, read }: RotatedSecret,
   fields: Readonly<Record<string, unknown>>,
   undo: () => Promise<string>,
 ): Promise<number> {
   assertRotationChangesSecret(path, read.data, fields);
   try {
     return await context.output.progress('storing the new value', () =>
-      storeSecretFields(session, place, read, fields),
+      storeSecretFields(session, location, read, fields),
     );
   } catch (error) {
     if (!isQuorateError(error)) throw error;

@@ -67,12 +67,17 @@ describe('the names of a connection', () => {
 });
 
 describe('orphans', () => {
-  const user = (made: number) => ({ name: made.toString(), made, hasSession: false, canLogIn: true });
+  const user = (createdAtSeconds: number) => ({
+    name: createdAtSeconds.toString(),
+    createdAtSeconds,
+    hasSession: false,
+    canLogIn: true,
+  });
   const leases = [{ issued: new Date(1_000_002_000).toISOString() }];
 
   it('are users around whose making no lease was issued, once they are old enough to have one', () => {
     const users = [1_000_000, 999_000, 1_000_030, 1_000_900, 999_900].map(user);
-    const names = filterOrphanedUsers(users, leases, 1_001_000).map(({ made }) => made);
+    const names = filterOrphanedUsers(users, leases, 1_001_000).map(({ createdAtSeconds }) => createdAtSeconds);
     // 1000000 has the lease; 1000900 is too young; 1000030 was made after that lease was.
     expect(names).toEqual([999_000, 1_000_030, 999_900]);
   });

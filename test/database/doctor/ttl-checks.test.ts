@@ -25,16 +25,16 @@ describe("a role's times", () => {
     [0, 300, 1200, ['warning ttl', 'fault max-ttl']],
     [300, 0, 1200, ['warning ttl']],
     [0, 0, undefined, ['warning ttl']],
-  ] as const)('of %d s, at most %d s, for a job of %s s', (defaultTtl, maxTtl, job, wanted) => {
-    expect(codes(checkRoleTtls({ defaultTtl, maxTtl }, job))).toEqual(wanted);
+  ] as const)('of %d s, at most %d s, for a job of %s s', (defaultTtlSeconds, maxTtlSeconds, job, wanted) => {
+    expect(codes(checkRoleTtls({ defaultTtlSeconds, maxTtlSeconds }, job))).toEqual(wanted);
   });
 
   it.each([
     [0, 0, 'sets no TTLs'],
     [0, 300, 'sets no default TTL'],
     [300, 0, 'sets no maximum TTL'],
-  ])('of %d s, at most %d s: the role %s', (defaultTtl, maxTtl, text) => {
-    expect(checkRoleTtls({ defaultTtl, maxTtl }, undefined).map(toFindingJson)[0]?.text).toContain(text);
+  ])('of %d s, at most %d s: the role %s', (defaultTtlSeconds, maxTtlSeconds, text) => {
+    expect(checkRoleTtls({ defaultTtlSeconds, maxTtlSeconds }, undefined).map(toFindingJson)[0]?.text).toContain(text);
   });
 });
 
@@ -53,7 +53,7 @@ describe('leases', () => {
   });
 });
 
-const times = { defaultTtl: 900, maxTtl: 28_800 };
+const times = { defaultTtlSeconds: 900, maxTtlSeconds: 28_800 };
 const loginCodes = (...args: Parameters<typeof checkTokenLifetimes>): string[] =>
   checkTokenLifetimes(...args)
     .map(toFindingJson)

@@ -35,7 +35,8 @@ it('shows a client certificate where the database demands one', async () => {
   await server().sql("CREATE ROLE carded LOGIN PASSWORD 'c'");
   await server().sql(`ALTER SYSTEM SET ssl_ca_file = '${server().caFile}'`);
   await server().sql('SELECT pg_reload_conf()');
-  const open = (at: DatabaseAddress) => databaseConnector.open(at, 'carded', Secret.fromText('c'), { timeout: LIMIT });
+  const open = (at: DatabaseAddress) =>
+    databaseConnector.open(at, 'carded', Secret.fromText('c'), { loginTimeoutMs: LIMIT });
   // It was not the login that was refused.
   await waitUntil('the rule is in force', async () => (await codeOf(open(target()))) === 'database-unreachable');
   const own = { certificate: join(folder, 'server.pem'), key: join(folder, 'server.key') };

@@ -25,9 +25,11 @@ describe.each([
     return { engine, host, port, database, tls: 'disable', ...more };
   };
   const open = (at: DatabaseAddress, user = server().root.user, password = server().root.password, timeout = LIMIT) =>
-    databaseConnector.open(at, user, Secret.fromText(password), { timeout });
+    databaseConnector.open(at, user, Secret.fromText(password), { loginTimeoutMs: timeout });
   const openBriefly = (at: DatabaseAddress): Promise<DatabaseSession> =>
-    databaseConnector.open(at, server().root.user, Secret.fromText(server().root.password), { statementTimeout: 2000 });
+    databaseConnector.open(at, server().root.user, Secret.fromText(server().root.password), {
+      statementTimeoutMs: 2000,
+    });
   const isEncrypted = async (at: DatabaseAddress): Promise<boolean> => {
     const session = await open(at);
     const [row] = await session.query(

@@ -21,10 +21,10 @@ describe.skipIf(mongod === undefined)('MongoDB', () => {
   const open = (
     at = target(),
     { user, password } = server().root,
-    options: DatabaseTimeouts = { timeout: LIMIT },
+    options: DatabaseTimeouts = { loginTimeoutMs: LIMIT },
   ): Promise<DatabaseSession> => databaseConnector.open(at, user, Secret.fromText(password), options);
   /** Its driver tries again and again, whatever the fault is. */
-  const failure = (at: DatabaseAddress): Promise<unknown> => codeOf(open(at, server().root, { timeout: 1000 }));
+  const failure = (at: DatabaseAddress): Promise<unknown> => codeOf(open(at, server().root, { loginTimeoutMs: 1000 }));
   const works = async (at: DatabaseAddress): Promise<boolean> => {
     const session = await open(at);
     const [row] = await session.query('{"ping":1}');
@@ -55,7 +55,7 @@ describe.skipIf(mongod === undefined)('MongoDB', () => {
 
   it('gives up a database that says nothing more', async () => {
     const proxy = await startDatabaseProxy(server());
-    const session = await open(target({ port: proxy.port }), server().root, { statementTimeout: 3000 });
+    const session = await open(target({ port: proxy.port }), server().root, { statementTimeoutMs: 3000 });
     proxy.freeze();
     expect(await codeOf(session.query('{"ping":1}'))).toBe('database-timeout');
     expect(await codeOf(session.query('{"ping":1}'))).toBe('database-unreachable');

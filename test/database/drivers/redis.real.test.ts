@@ -15,7 +15,7 @@ const target = (more: Partial<DatabaseAddress> = {}): DatabaseAddress => {
   return { engine: 'redis', host, port, database: '', tls: 'verify-full', caFile, ...more };
 };
 const open = (at = target(), { user, password } = redis().root, timeout = LIMIT) =>
-  databaseConnector.open(at, user, Secret.fromText(password), { timeout, statementTimeout: timeout });
+  databaseConnector.open(at, user, Secret.fromText(password), { loginTimeoutMs: timeout, statementTimeoutMs: timeout });
 
 it('logs in and asks, with words as they are', async () => {
   const session = await open(target({ database: '3' }));
