@@ -122,7 +122,7 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
      FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_roles o ON o.oid = c.relowner
      WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema' AND NOT o.rolsuper
        AND has_table_privilege(session_user, c.oid, 'SELECT') AND NOT pg_has_role(session_user, o.oid, 'USAGE')
-       -- Each credential is given rights of its own again.
+       -- Skip direct grants: the role grants them again to each new user.
        AND NOT EXISTS (SELECT FROM aclexplode(c.relacl) a JOIN pg_roles u ON u.oid = a.grantee
                        WHERE u.rolname = session_user)
        AND NOT EXISTS (SELECT FROM pg_roles a WHERE a.rolname = 'pg_read_all_data'
