@@ -11,7 +11,12 @@ async function findFinalExpiries(token: object): Promise<readonly number[]> {
   };
   const login = { session: { request }, renewer: { stop: (expiresAt: number) => expiries.push(expiresAt) } };
   await selectLeaseOwnerToken(
-    { login: login as unknown as AutoRenewedToken, jobLogin: {} as JobVaultLogin, tokenRole: undefined, ttlMs: 60_000 },
+    {
+      login: login as unknown as AutoRenewedToken,
+      jobLogin: {} as unknown as JobVaultLogin,
+      tokenRole: undefined,
+      ttlMs: 60_000,
+    },
     {},
   );
   return expiries;

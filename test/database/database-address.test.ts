@@ -110,7 +110,7 @@ describe('an address of a database', () => {
     ['db1.example,db2.example:6000/app', '5432,6000'],
     ['db1.example%2Cdb2.example:6000/app', '6000'],
     ['nowhere/app?host=db1.example,db2.example&port=6000', '6000'],
-  ])('has several hosts as libpq has them: %s', (text, port) => {
+  ])('has several hosts as libpq has them: %s', async (text, port) => {
     for (const target of [
       parseDatabaseAddress(`postgresql://${text}`),
       parseConnectionUrl(`postgresql://{{username}}:{{password}}@${text}`),
@@ -120,7 +120,7 @@ describe('an address of a database', () => {
         port,
         'app',
       ]);
-      expect(() => requireSingleHost(target)).toThrow('several hosts');
+      expect(await codeOf(() => requireSingleHost(target))).toBe('database-target-unknown');
     }
   });
 
@@ -144,8 +144,10 @@ describe('an address of a database', () => {
     }
   });
 
-  it('that chooses among the hosts of one name is refused by that', () => {
-    expect(() => parseDatabaseAddress('postgresql://db/app?targetServerType=primary')).toThrow('targetServerType');
+  it('that chooses among the hosts of one name is refused by that', async () => {
+    const parse = () => parseDatabaseAddress('postgresql://db/app?targetServerType=primary');
+    expect(await codeOf(parse)).toBe('database-target-unknown');
+    expect(parse).toThrow('targetServerType');
     expect(parseDatabaseAddress('postgresql://db/app?targetServerType=any')).toMatchObject({ host: 'db' });
   });
 

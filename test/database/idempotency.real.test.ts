@@ -3,7 +3,7 @@ import { revokeByIdempotencyKey } from '../../src/database/idempotency.ts';
 import { openCaller, sharedBroker } from '../support/broker.ts';
 import { startCuttingProxy } from '../support/cutting-proxy.ts';
 import { codeOf } from '../support/errors.ts';
-import type { Running } from '../support/quorate.ts';
+import { errorCode, type Running } from '../support/quorate.ts';
 import { waitUntil } from '../support/wait.ts';
 
 const shared = sharedBroker({ engine: 'postgresql' });
@@ -89,9 +89,10 @@ describe('the end of a key', () => {
 it('says that a credential that could not be written is kept for a retry', async () => {
   const target = `postgresql://127.0.0.1:${shared().database.port},127.0.0.1:${shared().proxy.port}/app?sslmode=disable`;
   const output = ['--format', 'env', '--preset', 'prisma', '--target', target];
-  const { stderr } = await shared().runHere(['db', 'creds', 'write', '--idempotency-key', 'unwritten', ...output]);
-  expect(stderr).toContain('Prisma supports only one host');
-  expect(stderr).toContain('the credential stays valid for a retry');
+  const ended = await shared().runHere(['db', 'creds', 'write', '--idempotency-key', 'unwritten', ...output]);
+  expect(errorCode(ended), ended.stderr).toBe('usage');
+  expect(ended.stderr).toContain('only one host');
+  expect(ended.stderr).toContain('the credential stays valid for a retry');
   expect(await left()).toBe(1);
   await end('unwritten', 500);
   expect(await left()).toBe(0);

@@ -12,8 +12,9 @@ describe.each(['postgresql', 'mariadb'] as const)('what is around a role, to db 
 
   it('says why there is no such role, and why a database takes no users', async () => {
     const message = async (...args: readonly string[]): Promise<string> => {
-      const { stderr } = await shared().runHere(['db', 'doctor', ...args], shared().root);
-      return stderr.replaceAll(/\s+/g, ' ');
+      const ended = await shared().runHere(['db', 'doctor', ...args], shared().root);
+      expect(errorCode(ended), ended.stderr).toBe('server-error');
+      return ended.stderr.replaceAll(/\s+/g, ' ');
     };
     expect(await message('reed')).toContain('no role reed at database hint Available roles:');
     expect(await message('read', '--mount', 'nowhere')).toContain('no database secrets engine is mounted at nowhere');

@@ -103,6 +103,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     expect([ended.status, errorCode(ended)], ended.stderr).toEqual([125, 'denied']);
     expect(ended.stderr).toContain('sys/leases/revoke');
     const last = await run(words, await token({ policies: ['app-revoke'], num_uses: 5 }));
+    expect(errorCode(last), last.stderr).toBe('denied');
     expect(last.stderr).toContain('uses left');
     expect(await left()).toBe(0);
   });
@@ -134,6 +135,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     expect(await says(['readonly'], ended)).toContain('The token has expired, was revoked');
     const login = await approle('away', { token_policies: ['wide'], token_bound_cidrs: '192.0.2.0/24' });
     const away = await run(['db', 'exec', 'readonly', '--login', login, '--target', at5432(), '--', 'true']);
-    expect(away.stderr).toMatch(/its token is not accepted from this\s+address/);
+    expect(errorCode(away), away.stderr).toBe('denied');
+    expect(away.stderr).toContain('token_bound_cidrs');
   });
 });
