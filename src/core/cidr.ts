@@ -42,6 +42,18 @@ export const cidrSchema = v.pipe(
   }),
 );
 
+/**
+ * Reports whether an IP address is in a network. False if either is invalid.
+ * @param cidr a CIDR block, or a single address, which servers return without a prefix length.
+ */
+export function isInNetwork(address: string, cidr: string): boolean {
+  const network = readNetwork(cidr);
+  if (network === undefined) return false;
+  const list = new BlockList();
+  list.addSubnet(network.address, network.length, network.family);
+  return list.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+}
+
 /** Reports whether two lists denote the same networks, regardless of notation. */
 export function areSameNetworks(first: readonly string[], second: readonly string[]): boolean {
   const isIn = (list: readonly string[], one: string): boolean => list.some((other) => isSameNetwork(one, other));
@@ -51,8 +63,5 @@ export function areSameNetworks(first: readonly string[], second: readonly strin
 function isSameNetwork(one: string, other: string): boolean {
   const [a, b] = [readNetwork(one), readNetwork(other)];
   if (a === undefined || b === undefined) return one === other;
-  if (a.family !== b.family || a.length !== b.length) return false;
-  const network = new BlockList();
-  network.addSubnet(a.address, a.length, a.family);
-  return network.check(b.address, b.family);
+  return a.family === b.family && a.length === b.length && isInNetwork(b.address, one);
 }

@@ -1,5 +1,5 @@
-import { BlockList, isIPv6 } from 'node:net';
 import type { AlertSuppressionRule } from '../config/audit-watch.ts';
+import { isInNetwork } from '../core/cidr.ts';
 import type { WatchFinding } from './finding.ts';
 import { compilePathPatterns } from './path-pattern.ts';
 
@@ -8,7 +8,6 @@ export function createAlertExceptionMatcher(
   exceptions: readonly AlertSuppressionRule[],
 ): (finding: WatchFinding) => boolean {
   const matchers = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
-    const network = from === undefined ? undefined : createCidrMatcher(from);
     const paths = path === undefined ? undefined : compilePathPatterns(path);
     const start = since === undefined ? -Infinity : Date.parse(since);
     const end = Date.parse(until);
@@ -21,14 +20,7 @@ export function createAlertExceptionMatcher(
       (operation === undefined || operation.some((one) => one === request?.operation)) &&
       (refused === undefined || refused === request?.refused) &&
       (who === undefined || finding.who === who) &&
-      (network === undefined || network(finding.from ?? ''));
+      (from === undefined || isInNetwork(finding.from ?? '', from));
   });
   return (finding) => matchers.some((covers) => covers(finding));
-}
-
-function createCidrMatcher(cidr: string): (address: string) => boolean {
-  const [network = '', prefix = ''] = cidr.split('/');
-  const list = new BlockList();
-  list.addSubnet(network, Number(prefix), isIPv6(network) ? 'ipv6' : 'ipv4');
-  return (address) => list.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
 }

@@ -1,4 +1,5 @@
-import { BlockList, connect, isIP, isIPv6 } from 'node:net';
+import { connect } from 'node:net';
+import { isInNetwork } from '../../core/cidr.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
@@ -46,15 +47,4 @@ async function findSourceAddress({ address, pod, proxy }: PeerSettings): Promise
       });
     }
   });
-}
-
-/** @param network a CIDR block, or a single address, which servers return without a prefix length. */
-function isInNetwork(address: string, network: string): boolean {
-  const getFamily = (one: string): 'ipv4' | 'ipv6' => (isIPv6(one) ? 'ipv6' : 'ipv4');
-  const [base = '', length] = network.split('/');
-  if (isIP(base) === 0) return false;
-  const list = new BlockList();
-  if (length === undefined) list.addAddress(base, getFamily(base));
-  else list.addSubnet(base, Number(length), getFamily(base));
-  return list.check(address, getFamily(address));
 }
