@@ -123,16 +123,17 @@ export const createCertLoginAttempt =
   async (peer, options) => {
     const certPeer = connectPeer({ ...peer.settings, ...tlsSettings });
     const explainFailure = explainCertLoginFailure(certPeer, { method: 'cert', mount, role });
-    const outcome = { isUnseen: false };
+    const outcome = { isUnseen: false, isDenied: false };
     try {
       const path = writePath('certLoginAtMount', { mount_point: mount });
       return await sendLoginRequest(certPeer, path, { name: role }, options, (reply) => {
         outcome.isUnseen = isClientCertificateMissing(reply);
+        outcome.isDenied = isPermissionDenied(reply);
         return explainFailure(reply);
       });
     } catch (error) {
       if (outcome.isUnseen) return 'unseen';
-      if (isPermissionDenied(error)) return 'denied';
+      if (outcome.isDenied && isQuorateError(error, 'denied')) return 'denied';
       throw error;
     } finally {
       certPeer.close();
