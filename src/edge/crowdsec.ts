@@ -29,7 +29,7 @@ export const CROWDSEC_FILES: Readonly<Record<string, object>> = {
   'crowdsec-scenario.yaml': {
     type: 'leaky',
     name: 'quorate/openbao-guessing',
-    description: 'Many refused logins or tokens from one address',
+    description: 'Many failed logins or denied requests from one IP address',
     filter: `evt.Meta.log_type == '${LOG_TYPE}' && evt.Meta.event == 'response' && (evt.Meta.error != '' || evt.Meta.refused != '') && evt.Meta.source_ip != ''`,
     groupby: 'evt.Meta.source_ip',
     capacity: 20,

@@ -53,12 +53,12 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
     '  option clitcpka',
     '  option srvtcpka',
     '  timeout connect 3s',
-    "  # Longer than clients keep an idle connection, and than the servers' longest request.",
+    "  # These timeouts exceed the clients' keep-alive timeout and the servers' maximum request duration.",
     '  timeout client 5m',
     '  timeout server 5m',
     '',
     ...(usesHostNames ? ['resolvers system', '  parse-resolv-conf', ''] : []),
-    '# An entry for each client address (for each /64 of IPv6), shared by all frontends.',
+    '# Stick table shared by all frontends, with one entry per client IP address (per /64 for IPv6).',
     'backend addresses',
     '  stick-table type ipv6 size 200k expire 10m store conn_cur,conn_rate(10s)',
     '',
@@ -68,7 +68,7 @@ export function renderHaproxyConfig(edge: EdgeProxyTopology): string {
     '  use_backend %[so_name]',
     '',
     ...(leader === undefined ? [] : leaderLines(frontends.map(server))),
-    '# Ceremonies speak to each peer by itself, also to a sealed one: no health check decides here.',
+    '# One backend per peer, without health checks: ceremonies must also reach sealed and standby nodes.',
     ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
   ];
   const sourceOption = source === undefined ? '' : ` source ${source}`;
@@ -87,7 +87,8 @@ function renderConnectionRules({ networks, otherNodes, connections, refuses }: E
           `  tcp-request connection reject if !own { src,map_ip(${BLOCKLIST_MAP_FILE}) -m found }`,
         ]
       : []),
-    '  # The most connections of one address, new in ten seconds and open: by the nodes that stand behind it.',
+    '  # Limit per client IP address on concurrent connections and on new connections in 10 seconds.',
+    '  # The limit scales with the number of client nodes that share the address.',
     `  tcp-request connection set-var(sess.most) int(${connectionLimit(otherNodes)})`,
     ...networks.map(
       ({ network, nodes }) =>
@@ -104,7 +105,8 @@ const renderLimitReached = (counter: string): string =>
 
 function leaderLines(servers: readonly string[]): string[] {
   return [
-    '# Whichever peer leads. The check sends nothing secret, and TLS of clients ends at the servers: it need not know them.',
+    '# Routes to the active node. Health checks send no secrets, so they skip certificate verification.',
+    "# Client TLS is passed through, so clients verify the server's certificate themselves.",
     'backend leader',
     '  option httpchk',
     '  http-check send meth GET uri /v1/sys/health ver HTTP/1.1 hdr Host quorate-edge',

@@ -27,7 +27,7 @@ export function renderMtlsFrontend(
   const { tables, rules } = renderRequestLimits(edge);
   return [
     ...tables,
-    '# Programs with client certificates. TLS is terminated here.',
+    '# Frontend for applications. It terminates TLS and requires a client certificate (mTLS).',
     'frontend clients',
     '  mode http',
     '  option httplog',
@@ -41,7 +41,7 @@ export function renderMtlsFrontend(
     // HAProxy's default 503 is an HTML page, which a booting node would treat as a permanent error.
     `  ${renderErrorResponseRule(503, HAPROXY_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
-    "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
+    '  # Overwrite these headers, so that a client cannot forge them. Client-Cert is defined in RFC 9440.',
     '  http-request set-header X-Forwarded-For %[src]',
     '  http-request set-header Client-Cert :%[ssl_c_der,base64]:',
     '  default_backend clients-leader',
@@ -90,7 +90,7 @@ function renderRequestLimits(edge: EdgeProxyTopology): {
   const renderRateLimitRule = (text: string): string => `${renderErrorResponseRule(429, text)} hdr Retry-After 5`;
   return {
     tables: [
-      '# Requests in a minute, by client certificate and by address.',
+      '# Stick tables for rate limits: HTTP requests per minute, by client certificate and by client IP address.',
       ...classes.flatMap(({ name }) => table(name, 'binary len 20')),
       ...byAddress.flatMap((limit) => table(limit.table, 'ipv6')),
     ],
