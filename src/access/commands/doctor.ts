@@ -42,7 +42,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access doctor build.yaml',
-      text: 'for each role: issues a key or certificate, tests it, revokes it and verifies the revocation; exit 5 on a problem',
+      text: 'issues, tests and revokes a credential for each role; exit 5 on a problem',
     },
     { command: 'quorate access doctor build.yaml ci web', text: 'checks only the roles ci and web' },
   ],

@@ -36,11 +36,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate edge check',
-      text: "test from a machine that is not a proxy, with an administrator's token; exits 5 on failure",
+      text: 'run as an administrator, not on a proxy; exits 5 on failure',
     },
     {
-      command: 'quorate edge check --login cert,role=erin,certificate=erin.pem,key=erin.key --format json',
-      text: 'log in with a certificate for this check only, and print JSON',
+      command: 'quorate edge check --login cert,role=erin,certificate=erin.pem,key=erin.key',
+      text: 'log in with a certificate for this check only',
     },
   ],
   async run(context, values) {

@@ -46,7 +46,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate edge refresh',
-      text: 'run on each proxy from a timer; exits 5 if a blocklist is stale or invalid, and still applies the others',
+      text: 'run from a timer on each proxy; exits 5 if a blocklist is stale or invalid',
     },
   ],
   async run(context, values) {

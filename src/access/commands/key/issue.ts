@@ -37,11 +37,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key issue ci --holder github-build --output ci.key',
-      text: 'issues an API key (AppRole secret ID or client certificate) for a CI system',
+      text: 'issues an API key (AppRole secret ID or client certificate) for CI',
     },
     {
       command: 'quorate access key issue ci --holder erin --wrap 1h --output for-erin',
-      text: 'issues a response-wrapped secret ID to send to someone; it can be unwrapped only once',
+      text: 'issues a response-wrapped secret ID, which can be unwrapped only once',
     },
   ],
   async run(context, values, [role = '']) {

@@ -46,7 +46,7 @@ export const command = defineCommand({
     { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if an API key has to be rotated' },
     {
       command: 'quorate access key list --days 30 --audit-log /var/log/openbao/audit.log',
-      text: 'lists the API keys of all roles, with the time and address of their last use',
+      text: 'lists the API keys of all roles, with the time and address of last use',
     },
   ],
   async run(context, values, names) {

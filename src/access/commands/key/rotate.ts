@@ -36,10 +36,10 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key rotate ci --holder github-build --output new.key',
-      text: 'issues a new key and keeps the old one valid; revoke the old key a day later with quorate access key revoke ci --replaced',
+      text: 'issues a new key; a day later, run quorate access key revoke ci --replaced',
     },
     {
-      command: 'quorate access key rotate ci --holder billing --output new.key --overlap 10m --wait',
+      command: 'quorate access key rotate ci --holder web -o new.key --overlap 10m --wait',
       text: 'rotates the key and revokes the old one after 10 minutes',
     },
   ],
