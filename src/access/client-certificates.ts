@@ -61,11 +61,11 @@ export async function createCertificateApiKeyClient(
   if (typeof engine !== 'string' || typeof signing !== 'string' || typeof mark !== 'string') return undefined;
   const signingRole = (await session.read(`${engine}/roles/${signing}`)) as ResponseFields | null;
   if (signingRole === null) return undefined;
-  const { token_max_ttl: loginTtl, token_bound_cidrs: networks } = authRole;
+  const { token_max_ttl: tokenTtlSeconds, token_bound_cidrs: networks } = authRole;
   const role: AuthRoleSettings = {
     roleId: undefined,
-    keyTtl: Number(signingRole['max_ttl']),
-    loginTtl: Number(loginTtl),
+    keyTtlSeconds: Number(signingRole['max_ttl']),
+    tokenTtlSeconds: Number(tokenTtlSeconds),
     networks: Array.isArray(networks) ? networks.map(String) : [],
   };
   const context: CertificateRoleContext = { session, at, engine, signing, mark };

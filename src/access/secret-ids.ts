@@ -69,8 +69,8 @@ export interface AuthRoleSettings {
   /** The role ID of an AppRole. It is not secret. */
   readonly roleId: string | undefined;
   /** Maximum TTLs, in seconds, of keys and of the tokens obtained with them; 0 for the server's default. */
-  readonly keyTtl: number;
-  readonly loginTtl: number;
+  readonly keyTtlSeconds: number;
+  readonly tokenTtlSeconds: number;
   /** The networks from which the role's keys work; empty if unrestricted. */
   readonly networks: readonly string[];
 }
@@ -82,11 +82,15 @@ export async function readAppRole(session: RequestSession, at: AuthRoleRef): Pro
   const id = await session.request(...apiCall('getApproleRoleId', toPathParameters(at)));
   for (const reply of [role, id])
     if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply, HINT);
-  const { secret_id_ttl: keyTtl, token_max_ttl: loginTtl, secret_id_bound_cidrs: networks } = getResponseData(role);
+  const {
+    secret_id_ttl: keyTtlSeconds,
+    token_max_ttl: tokenTtlSeconds,
+    secret_id_bound_cidrs: networks,
+  } = getResponseData(role);
   return {
     roleId: String(getResponseData(id)['role_id']),
-    keyTtl: Number(keyTtl),
-    loginTtl: Number(loginTtl),
+    keyTtlSeconds: Number(keyTtlSeconds),
+    tokenTtlSeconds: Number(tokenTtlSeconds),
     networks: Array.isArray(networks) ? networks.map(String) : [],
   };
 }

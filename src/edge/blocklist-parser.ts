@@ -12,7 +12,7 @@ export interface ParsedBlocklist {
   /** Whether the list is JSON without any bans, which is CrowdSec's usual output. */
   readonly isBare: boolean;
   /** The number of invalid entries. */
-  readonly strange: number;
+  readonly invalidCount: number;
 }
 
 /** The shortest prefix that a list may block, by IP version. */
@@ -27,13 +27,13 @@ export function parseBlocklist(text: string): ParsedBlocklist {
   const entries = isJson ? parseCrowdsecBans(text) : parseLineEntries(text);
   const networks = new Set<string>();
   const tooWide: string[] = [];
-  let [strange, addresses] = [0, 0];
+  let [invalidCount, addresses] = [0, 0];
   for (const entry of entries) {
     const [address = '', length, ...extraParts] = entry.split('/');
     const family = isIP(address);
     const bits = family === 6 ? 128 : 32;
     const prefix = length === undefined ? bits : /^\d{1,3}$/.test(length) ? Number(length) : -1;
-    if ((family !== 4 && family !== 6) || extraParts.length > 0 || prefix < 0 || prefix > bits) strange += 1;
+    if ((family !== 4 && family !== 6) || extraParts.length > 0 || prefix < 0 || prefix > bits) invalidCount += 1;
     else if (prefix < MIN_PREFIX_BITS[family]) tooWide.push(entry);
     else {
       networks.add(prefix === bits ? address : entry);
@@ -43,7 +43,7 @@ export function parseBlocklist(text: string): ParsedBlocklist {
   return {
     networks: [...networks],
     tooWide,
-    strange,
+    invalidCount,
     isSweeping: addresses > 2 ** 31,
     isBare: isJson && entries.length === 0,
   };

@@ -21,12 +21,12 @@ export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
 export interface BlocklistSource {
   readonly name: string;
   /** The age in seconds after which the list is stale. */
-  readonly oldest: number;
+  readonly maxAgeSeconds: number;
   /**
    * Reads the current list, and its age in seconds.
    * @throws QuorateError if it cannot be read.
    */
-  readonly read: () => Promise<ParsedBlocklist & { readonly age: number }>;
+  readonly read: () => Promise<ParsedBlocklist & { readonly ageSeconds: number }>;
 }
 
 /** The networks of each source, by its name. */
@@ -42,7 +42,7 @@ export async function refreshBlocklists(
 ): Promise<{ readonly refused: BlockedNetworks; readonly findings: readonly Finding[] }> {
   const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
-  for (const { name, oldest, read } of sources) {
+  for (const { name, maxAgeSeconds, read } of sources) {
     const checkId = createNamedCheckId('list', name);
     const previousNetworks = previous.get(name) ?? [];
     const keepPrevious = (reason: string, hint = 'Check the job that downloads this blocklist.'): void => {
@@ -54,12 +54,12 @@ export async function refreshBlocklists(
       findings.push(errorFinding(checkId, `${reason}: ${kept}`, hint));
     };
     try {
-      const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
+      const { networks, tooWide, invalidCount, isSweeping, isBare, ageSeconds } = await read();
       if (networks.length === 0 && !isBare) {
         keepPrevious('contains no IP addresses');
         continue;
       }
-      if (strange > networks.length) {
+      if (invalidCount > networks.length) {
         keepPrevious('contains mostly invalid entries');
         continue;
       }
@@ -69,19 +69,21 @@ export async function refreshBlocklists(
       }
       refused.set(name, networks);
       const size = formatCount(networks.length, 'network', 'networks');
-      if (age > oldest) {
+      if (ageSeconds > maxAgeSeconds) {
         findings.push(
           errorFinding(
             checkId,
-            `is ${formatDuration(age)} old: ${size}`,
+            `is ${formatDuration(ageSeconds)} old: ${size}`,
             'Check the job that downloads this blocklist.',
           ),
         );
       } else {
         findings.push(okFinding(checkId, size));
       }
-      if (strange > 0)
-        findings.push(warningFinding(checkId, `skipped ${formatCount(strange, 'invalid entry', 'invalid entries')}`));
+      if (invalidCount > 0)
+        findings.push(
+          warningFinding(checkId, `skipped ${formatCount(invalidCount, 'invalid entry', 'invalid entries')}`),
+        );
       if (tooWide.length > 0) {
         findings.push(
           warningFinding(checkId, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),

@@ -19,13 +19,15 @@ describe('a list of addresses', () => {
       tooWide: [],
       isSweeping: false,
       isBare: false,
-      strange: 0,
+      invalidCount: 0,
     });
   });
 
   it('leaves out what would shut out everybody, and counts what is no address', () => {
-    const { networks, tooWide, strange } = parseBlocklist('0.0.0.0/0\n::/0\n<html>\n10.0.0.0/33\n1.2.3.4/a\n9.9.9.9\n');
-    expect([networks, tooWide, strange]).toEqual([['9.9.9.9'], ['0.0.0.0/0', '::/0'], 3]);
+    const { networks, tooWide, invalidCount } = parseBlocklist(
+      '0.0.0.0/0\n::/0\n<html>\n10.0.0.0/33\n1.2.3.4/a\n9.9.9.9\n',
+    );
+    expect([networks, tooWide, invalidCount]).toEqual([['9.9.9.9'], ['0.0.0.0/0', '::/0'], 3]);
   });
 
   it("takes the bans of CrowdSec's decisions, from its command line and from its API", () => {
@@ -89,19 +91,19 @@ describe('a database of countries', () => {
 });
 
 describe('a refresh', () => {
-  const source = (name: string, networks: readonly string[] | undefined, age = 10): BlocklistSource => ({
+  const source = (name: string, networks: readonly string[] | undefined, ageSeconds = 10): BlocklistSource => ({
     name,
-    oldest: 60,
+    maxAgeSeconds: 60,
     read: () =>
       networks === undefined
         ? Promise.reject(new QuorateError('file-missing', 'it is gone'))
         : Promise.resolve({
             networks,
             tooWide: [],
-            strange: 0,
+            invalidCount: 0,
             isSweeping: name === 'all',
             isBare: name === 'bare',
-            age,
+            ageSeconds,
           }),
   });
   const before = parseBlocklistMap('127.0.0.254 trial\n1.1.1.1 a\n2.2.2.0/24 b\n3.3.3.3 c\n');

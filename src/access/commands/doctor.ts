@@ -50,16 +50,16 @@ export const command = defineCommand({
     const loaded = await loadAccessSetupFile(resolve(context.cwd, file));
     const { signal, output } = context;
     checkNames(loaded.setup, roleNames);
-    const given = parseTestLoginOptions(values.try ?? [], loaded.setup, context);
+    const testLogins = parseTestLoginOptions(values.try ?? [], loaded.setup, context);
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const { flavour } = await session.peer.sealStatus({ signal });
     const { run } = await context.programs();
-    const rolesUnderTest = listRolesUnderTest({ session, loaded, flavour, run, given, signal });
+    const rolesUnderTest = listRolesUnderTest({ session, loaded, flavour, run, testLogins, signal });
     const results: RoleFindings[] = [];
-    for (const { name, path, examine } of rolesUnderTest.filter(
+    for (const { name, path, check } of rolesUnderTest.filter(
       (one) => roleNames.length === 0 || roleNames.includes(one.name),
     )) {
-      const findings = await output.progress(`checking ${path}`, examine);
+      const findings = await output.progress(`checking ${path}`, check);
       if (signal.aborted) throw createInterruptedError(findings);
       results.push({ role: name, path, findings });
     }
@@ -82,26 +82,26 @@ function listRolesUnderTest(request: AuthRoleDiagnosticsRequest): readonly RoleU
     ...roles.map((role) => ({
       name: role.name,
       path: getAuthRolePath(role),
-      examine: () => checkAuthRole(request, role),
+      check: () => checkAuthRole(request, role),
     })),
     ...certificates.flatMap((engine) =>
       engine.roles.map((role) => ({
         name: role.name,
         path: `${engine.mount}/roles/${role.name}`,
-        examine: () => checkPkiRole(request, engine, role),
+        check: () => checkPkiRole(request, engine, role),
       })),
     ),
     ...ssh.flatMap((engine) =>
       engine.roles.map((role) => ({
         name: role.name,
         path: `${engine.mount}/roles/${role.name}`,
-        examine: () => checkSshRole(request, engine, role),
+        check: () => checkSshRole(request, engine, role),
       })),
     ),
     ...keys.map((key) => ({
       name: key.name,
       path: transitKeyPath(key),
-      examine: () => checkTransitKey(request, key),
+      check: () => checkTransitKey(request, key),
     })),
   ];
 }

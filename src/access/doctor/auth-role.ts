@@ -58,7 +58,7 @@ export async function checkAuthRole(
 
   let keys: RoleApiKeyClient | undefined;
   let key: IssuedApiKey | undefined;
-  let loginMethod = request.given.get(role.name);
+  let loginMethod = request.testLogins.get(role.name);
   if (
     loginMethod === undefined &&
     (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))
@@ -66,10 +66,10 @@ export async function checkAuthRole(
     findings.push(
       ...(await runCheckReportingErrorsAsFindings('issue', async () => {
         keys = await openRole(session, role);
-        const { keyTtl } = keys.role;
+        const { keyTtlSeconds } = keys.role;
         const keyRequest = {
           holder: TEST_KEY_OWNER,
-          ttl: Math.min(TEST_CREDENTIAL_TTL_SECONDS, keyTtl === 0 ? TEST_CREDENTIAL_TTL_SECONDS : keyTtl),
+          ttl: Math.min(TEST_CREDENTIAL_TTL_SECONDS, keyTtlSeconds === 0 ? TEST_CREDENTIAL_TTL_SECONDS : keyTtlSeconds),
           networks: [],
         };
         key = await keys.issue(() => Promise.resolve(keyRequest), {});

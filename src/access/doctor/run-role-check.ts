@@ -14,7 +14,7 @@ export interface AuthRoleDiagnosticsRequest {
   readonly flavour: ServerProduct;
   readonly run: SubprocessRunner;
   /** The logins given with `--try`, by role. */
-  readonly given: ReadonlyMap<string, TestLoginMethod>;
+  readonly testLogins: ReadonlyMap<string, TestLoginMethod>;
   /** Aborts the checks. Test credentials are still revoked. */
   readonly signal: AbortSignal;
 }
@@ -24,7 +24,7 @@ export interface RoleUnderTest {
   readonly name: string;
   /** The role's API path. */
   readonly path: string;
-  readonly examine: () => Promise<readonly Finding[]>;
+  readonly check: () => Promise<readonly Finding[]>;
 }
 
 /** TTL of all test credentials, which limits how long they stay valid if the command is killed. */

@@ -89,7 +89,7 @@ function planRootCa(
     make: (signal) =>
       createResourceAndVerify(
         session,
-        { path, body, look: async () => (await readDefaultIssuer(session, mount, signal)) !== undefined },
+        { path, body, isApplied: async () => (await readDefaultIssuer(session, mount, signal)) !== undefined },
         signal,
       ),
   });
@@ -118,7 +118,7 @@ function planIntermediateCsr(
         {
           path: generateKeyPath,
           body: { common_name: name, ...CA_KEY_PARAMETERS },
-          look: async () => (await findManagedPkiCaKey(session, mount, signal)) !== undefined,
+          isApplied: async () => (await findManagedPkiCaKey(session, mount, signal)) !== undefined,
         },
         signal,
       ),
@@ -165,7 +165,7 @@ function planCaImport(
           {
             path: importPath,
             body: { pem_bundle: signed.map(String).join('') },
-            look: async () => (await findIssuerByCertificate(session, mount, caCertificate, signal)) !== undefined,
+            isApplied: async () => (await findIssuerByCertificate(session, mount, caCertificate, signal)) !== undefined,
           },
           signal,
         ),

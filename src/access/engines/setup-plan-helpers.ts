@@ -36,10 +36,14 @@ export const createUnchangedPlanEntry = (path: string): ResourceChange => ({
  */
 export async function createResourceAndVerify(
   session: PeerSession,
-  { path, body, look }: { readonly path: string; readonly body: object; readonly look: () => Promise<boolean> },
+  {
+    path,
+    body,
+    isApplied,
+  }: { readonly path: string; readonly body: object; readonly isApplied: () => Promise<boolean> },
   signal: AbortSignal,
 ): Promise<void> {
   const reply = await session.request('POST', path, body, { signal, repeatable: true });
-  if (reply.status >= 300 && !(await look())) throw toResponseError(session.peer.name, `POST ${path}`, reply);
-  await waitUntilChangeVisible(path, look, (isVisible) => !isVisible, { signal });
+  if (reply.status >= 300 && !(await isApplied())) throw toResponseError(session.peer.name, `POST ${path}`, reply);
+  await waitUntilChangeVisible(path, isApplied, (isVisible) => !isVisible, { signal });
 }

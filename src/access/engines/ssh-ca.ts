@@ -41,7 +41,7 @@ export async function planSshCa(
       };
       await createResourceAndVerify(
         session,
-        { path, body, look: async () => (await readPublicKey()) !== undefined },
+        { path, body, isApplied: async () => (await readPublicKey()) !== undefined },
         applySignal,
       );
       tell((await readPublicKey()) ?? '');

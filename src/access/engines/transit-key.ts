@@ -46,7 +46,7 @@ export async function planTransitKey(
         };
         return createResourceAndVerify(
           session,
-          { path, body, look: async () => (await readKey()) !== null },
+          { path, body, isApplied: async () => (await readKey()) !== null },
           applySignal,
         );
       },
@@ -78,7 +78,7 @@ export async function planTransitKey(
       const body = { auto_rotate_period: `${rotationSeconds}s`, deletion_allowed: false };
       return createResourceAndVerify(
         session,
-        { path: `${path}/config`, body, look: async () => matchesSetup(await readKey()) },
+        { path: `${path}/config`, body, isApplied: async () => matchesSetup(await readKey()) },
         applySignal,
       );
     },

@@ -107,10 +107,10 @@ function listBlocklistSources(refuse: EdgeProxyConfig['refuse'], folder: string)
     const path = resolve(folder, file);
     return {
       name,
-      oldest: parseDuration(oldest) ?? 0,
+      maxAgeSeconds: parseDuration(oldest) ?? 0,
       read: async () => ({
         ...parseBlocklist(await readTextFile(path, MAX_BLOCKLIST_BYTES)),
-        age: await readAgeSeconds(path),
+        ageSeconds: await readAgeSeconds(path),
       }),
     };
   });
@@ -122,7 +122,14 @@ function listBlocklistSources(refuse: EdgeProxyConfig['refuse'], folder: string)
     const database = await readFileWithLimit(path, MAX_COUNTRY_DATABASE_BYTES);
     const { listBlockedCountryNetworks } = await import('../country-blocklist.ts');
     const networks = listBlockedCountryNetworks(database, { codes, refused });
-    return { networks, tooWide: [], strange: 0, isSweeping: false, isBare: false, age: await readAgeSeconds(path) };
+    return {
+      networks,
+      tooWide: [],
+      invalidCount: 0,
+      isSweeping: false,
+      isBare: false,
+      ageSeconds: await readAgeSeconds(path),
+    };
   };
-  return [...sources, { name: 'countries', oldest: parseDuration(countries.oldest) ?? 0, read }];
+  return [...sources, { name: 'countries', maxAgeSeconds: parseDuration(countries.oldest) ?? 0, read }];
 }

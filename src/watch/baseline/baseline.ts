@@ -65,7 +65,7 @@ export class UsageBaseline {
 
   /** Returns an identity's threshold at `time` and its current ten-minute count. */
   at(kind: RequestKind, id: string, time: number): { readonly count: number; readonly limit: number } {
-    const identity = this.#populations[kind].habits.get(id);
+    const identity = this.#populations[kind].identities.get(id);
     return {
       count: identity?.window?.count ?? 0,
       limit: this.#populations[kind].limit(identity, Math.floor(time / HOUR_MS)),
@@ -75,7 +75,7 @@ export class UsageBaseline {
   /** Returns the baselines of all known identities by request kind, busiest first. */
   normal(): IdentityBaselineSummary[] {
     return REQUEST_KINDS.flatMap((kind) =>
-      [...this.#populations[kind].habits]
+      [...this.#populations[kind].identities]
         .filter(([, { days }]) => days > 0)
         .sort(([, one], [, other]) => other.level - one.level)
         .map(([id, identity]) => this.#summarise(kind, id, identity)),
@@ -110,7 +110,7 @@ export class UsageBaseline {
   #learn(at: number): void {
     const populations = REQUEST_KINDS.map((kind) => this.#populations[kind]);
     this.#activePerDay = 0;
-    for (const { habits } of populations) for (const { gap } of habits.values()) this.#activePerDay += 1 / gap;
+    for (const { identities } of populations) for (const { gap } of identities.values()) this.#activePerDay += 1 / gap;
     // Reserve most of the false alarm budget for changes that history cannot predict.
     const falseAlarmRate = this.#falseAlarmsPerMonth / 4 / (DAYS_A_MONTH * Math.max(1, this.#activePerDay));
     for (const one of populations) one.learn(falseAlarmRate, Math.max(5000, 60 * this.#activePerDay), at);

@@ -56,7 +56,7 @@ export const populationBaselineSchema = v.strictObject({
 /** The baseline of all identities for one kind of request. */
 export class PopulationBaseline {
   readonly kind: RequestKind;
-  readonly habits = new Map<string, IdentityUsageBaseline>();
+  readonly identities = new Map<string, IdentityUsageBaseline>();
   /** Number of identity-days completed since the last `learn`. */
   ended = 0;
   readonly #correlatedSpikes = new CorrelatedSpikeTracker();
@@ -74,7 +74,7 @@ export class PopulationBaseline {
   see(id: string, name: string, item: string, at: number): RequestSpike | undefined {
     const hour = Math.floor(at / HOUR_MS);
     const halfWindow = Math.floor(at / HALF_SLIDING_WINDOW_MS);
-    const identity = this.habits.get(id) ?? this.#addIdentity(id, name, hour);
+    const identity = this.identities.get(id) ?? this.#addIdentity(id, name, hour);
     this.#advanceWindow(identity, halfWindow);
     if (hour > identity.hour) this.#endHour(identity, hour);
     // The clock went back.
@@ -85,7 +85,7 @@ export class PopulationBaseline {
     const { count } = window;
     if (count <= identity.peak) return undefined;
     identity.peak = count;
-    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#evaluate(id, identity, at) : undefined;
+    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].minRequests ? this.#evaluate(id, identity, at) : undefined;
   }
 
   #evaluate(id: string, identity: IdentityUsageBaseline, at: number): RequestSpike | undefined {
@@ -98,22 +98,22 @@ export class PopulationBaseline {
     identity.told = day;
     identity.toldOf = count;
     const usual = days === 0 ? undefined : levelToRequestCount(level);
-    const among = group.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: group } : {};
+    const among = group.size > SPIKE_THRESHOLD_BOUNDS[kind].maxSeparateAlerts ? { among: group } : {};
     return { kind, id, name, count, limit, usual, ...among };
   }
 
   /** Returns the threshold for ten-minute counts in the given hour. */
   limit(identity: IdentityUsageBaseline | undefined, hour: number): number {
-    const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
+    const { minRequests, maxRequests } = SPIKE_THRESHOLD_BOUNDS[this.kind];
     const days = identity?.days ?? 0;
     const ownLevel = identity === undefined || days === 0 ? 0 : getLongTermLevel(identity);
-    const highest = Math.max(gross, 2 * levelToRequestCount(ownLevel));
+    const highest = Math.max(maxRequests, 2 * levelToRequestCount(ownLevel));
     if (this.#factor === undefined) return highest;
     const weight = Math.min(1, days / MIN_BASELINE_DAYS);
     const level = weight * ownLevel + (1 - weight) * Math.max(ownLevel, this.#newIdentityLevel);
     return Math.min(
       highest,
-      Math.max(floor, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))),
+      Math.max(minRequests, levelToRequestCount(level + this.#week.at(hour) + Math.log(this.#factor))),
     );
   }
 
@@ -128,7 +128,7 @@ export class PopulationBaseline {
     this.ended = 0;
     this.#factor = this.#tail.weight < MIN_IDENTITY_DAYS ? undefined : this.#tail.limit(falseAlarmRate);
     const initialLevels: number[] = [];
-    for (const identity of this.habits.values()) {
+    for (const identity of this.identities.values()) {
       if (identity.days >= MIN_BASELINE_DAYS) initialLevels.push(identity.first);
       // Release idle windows: most identities are active for only minutes per day or week.
       if (identity.hour < Math.floor(at / HOUR_MS) - 1) this.#advanceWindow(identity, Infinity);
@@ -153,9 +153,9 @@ export class PopulationBaseline {
   }
 
   #addIdentity(id: string, name: string, hour: number): IdentityUsageBaseline {
-    if (this.habits.size >= MAX_IDENTITIES) this.#evict();
+    if (this.identities.size >= MAX_IDENTITIES) this.#evict();
     const identity = createIdentityBaseline(name, hour);
-    this.habits.set(id, identity);
+    this.identities.set(id, identity);
     return identity;
   }
 
@@ -165,8 +165,8 @@ export class PopulationBaseline {
    */
   #evict(): void {
     const retention = ({ hour, days }: IdentityUsageBaseline): number => hourToDay(hour) + Math.min(60, days);
-    const all = [...this.habits].sort(([, one], [, other]) => retention(one) - retention(other));
-    for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.habits.delete(id);
+    const all = [...this.identities].sort(([, one], [, other]) => retention(one) - retention(other));
+    for (const [id] of all.slice(0, MAX_IDENTITIES / 10)) this.identities.delete(id);
   }
 
   /** Closes the hour in which the identity was last seen, and its day if the date has changed. */
@@ -193,7 +193,7 @@ export class PopulationBaseline {
 
   /** Returns the state in the format of `populationBaselineSchema`. */
   save(): unknown {
-    const habits = [...this.habits].map(([id, { name, window: _, known, ...counts }]) => ({
+    const habits = [...this.identities].map(([id, { name, window: _, known, ...counts }]) => ({
       id,
       name,
       counts: Object.fromEntries(Object.entries(counts).map(([key, value]) => [key, Math.round(value * 1000) / 1000])),
@@ -206,7 +206,7 @@ export class PopulationBaseline {
     this.#tail = UpperTailEstimator.restore(tail);
     this.#week = WeeklyUsageProfile.restore(week);
     for (const { id, name, counts, known } of habits) {
-      this.habits.set(id, { name, ...counts, ...(known.length === 0 ? {} : { known: new SeenSecretSet(known) }) });
+      this.identities.set(id, { name, ...counts, ...(known.length === 0 ? {} : { known: new SeenSecretSet(known) }) });
     }
   }
 }

@@ -8,14 +8,14 @@ export class SkewTolerantClock {
   #now: number | undefined;
   /** The time before the last jump, until another entry continues from there. */
   #before: number | undefined;
-  #skew = 0;
+  #skewMs = 0;
 
   at(time: number): number {
     if (this.#now !== undefined && !isWithinAnHour(time, this.#now)) {
-      if (isWithinAnHour(time - this.#skew, this.#now)) return time - this.#skew;
+      if (isWithinAnHour(time - this.#skewMs, this.#now)) return time - this.#skewMs;
       if (this.#before !== undefined && isWithinAnHour(time, this.#before)) {
         // Other servers continue at the time before the jump, so only one server's clock jumped.
-        this.#skew = this.#now - time;
+        this.#skewMs = this.#now - time;
         this.#before = undefined;
       } else {
         this.#before = this.#now;

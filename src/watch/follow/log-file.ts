@@ -44,9 +44,9 @@ interface Segment {
   position: number;
   lines: AuditLogParser;
   /** The file's modification time, tracked while it is empty. */
-  changed: number;
+  mtimeMs: number;
   /** Local time in milliseconds at which the file last grew. */
-  grew: number;
+  grewAt: number;
 }
 
 /** A compressed file that is read to its end once. */
@@ -177,9 +177,9 @@ export class LogFileFollower {
       const { size, mtimeMs } = fstatSync(segment.descriptor);
       if (size < segment.position || !hasSameFingerprint(segment)) {
         this.#restartSegment(segment);
-      } else if (segment.head === undefined && mtimeMs !== segment.changed) {
+      } else if (segment.head === undefined && mtimeMs !== segment.mtimeMs) {
         // The file has received its first lines, or did and was truncated immediately.
-        segment.changed = mtimeMs;
+        segment.mtimeMs = mtimeMs;
         this.#addMissed();
       }
     }
@@ -194,7 +194,7 @@ export class LogFileFollower {
   #restartSegment(segment: Segment): void {
     const { head, position, lines } = segment;
     this.#unreadable += lines.takeUnreadable();
-    Object.assign(segment, { head: undefined, position: 0, lines: new AuditLogParser(), changed: 0 });
+    Object.assign(segment, { head: undefined, position: 0, lines: new AuditLogParser(), mtimeMs: 0 });
     const copy = listLogFiles(this.path).find((one) => one.head.hash === head?.hash);
     if (copy !== undefined) this.#add(copy, position - lines.pendingBytes);
     else if (head !== undefined) this.#isLost = true;
@@ -212,7 +212,7 @@ export class LogFileFollower {
     // If the file was truncated meanwhile, discard the data. The next check restarts the file.
     if (length === 0 || !hasSameFingerprint(segment)) return undefined;
     segment.position += length;
-    segment.grew = now;
+    segment.grewAt = now;
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
@@ -245,7 +245,7 @@ export class LogFileFollower {
     const last = this.#segments.at(-1);
     if (last === undefined || last.position === 0) return;
     this.#segments = this.#segments.filter((segment) => {
-      if (segment === last || now - segment.grew < ROTATED_FILE_IDLE_MS) return true;
+      if (segment === last || now - segment.grewAt < ROTATED_FILE_IDLE_MS) return true;
       // The server has not written to the new file since it wrote to this one.
       if (fstatSync(segment.descriptor).mtimeMs > fstatSync(last.descriptor).mtimeMs) return true;
       closeSync(segment.descriptor);
@@ -286,8 +286,8 @@ function open(path: string): Segment | undefined {
     head: readLogFingerprint(descriptor),
     position: 0,
     lines: new AuditLogParser(),
-    changed: 0,
-    grew: Date.now(),
+    mtimeMs: 0,
+    grewAt: Date.now(),
   };
 }
 

@@ -18,11 +18,11 @@ export class WatchMetrics implements WatchRule {
   readonly #keys: { readonly next: number | undefined };
   #open: readonly Alert[] = [];
   readonly #clock: () => number;
-  readonly #start: number;
+  readonly #startedAt: number;
   readonly #alertCounts = new Map<string, { readonly rule: string; readonly severity: AlertSeverity; count: number }>();
   #entries = 0;
   #lastEntryAt: number | undefined;
-  #lag = 0;
+  #lagMs = 0;
   #limits: { readonly at: number; readonly samples: readonly MetricSample[] } | undefined;
 
   constructor(
@@ -33,7 +33,7 @@ export class WatchMetrics implements WatchRule {
     this.#spikeRule = spikeRule;
     this.#keys = keys;
     this.#clock = clock;
-    this.#start = clock();
+    this.#startedAt = clock();
   }
 
   readonly beside = (watcher: { readonly open: readonly Alert[] }): Promise<void> => {
@@ -44,7 +44,7 @@ export class WatchMetrics implements WatchRule {
   see(entry: AuditEntry, at: number, _report: FindingReporter): void {
     if (!isCanaryRequest(entry)) this.#entries += 1;
     this.#lastEntryAt = Math.max(at, this.#lastEntryAt ?? at);
-    this.#lag = Math.max(0, this.#clock() - at);
+    this.#lagMs = Math.max(0, this.#clock() - at);
   }
 
   tell({ state, finding: { rule, severity } }: Alert): void {
@@ -89,13 +89,13 @@ export class WatchMetrics implements WatchRule {
         name: 'quorate_watch_last_entry_timestamp_seconds',
         type: 'gauge',
         help: 'Unix time of the newest audit entry, or of the process start if there is none yet.',
-        samples: [{ value: (this.#lastEntryAt ?? this.#start) / 1000 }],
+        samples: [{ value: (this.#lastEntryAt ?? this.#startedAt) / 1000 }],
       },
       {
         name: 'quorate_watch_lag_seconds',
         type: 'gauge',
         help: 'Delay between the timestamp of the last audit entry and its evaluation.',
-        samples: [{ value: this.#lag / 1000 }],
+        samples: [{ value: this.#lagMs / 1000 }],
       },
       {
         name: 'quorate_watch_normal_limit',

@@ -62,14 +62,14 @@ export const command = defineCommand({
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const client = await openApiKeyClientForRole(session, role, values.mount);
     const { at } = client;
-    const { roleId = null, keyTtl } = client.role;
+    const { roleId = null, keyTtlSeconds } = client.role;
     const key = await issueApiKeyToFile(
       outputFile,
       () => client.issue(() => Promise.resolve(request), { wrap, once }),
       async ({ accessor }) => once === undefined && (await client.end(accessor)),
     );
     reportApiKeyReuse(context, key);
-    if (!key.again) warnIfTtlCapped(context, client, key, request.ttl ?? keyTtl);
+    if (!key.again) warnIfTtlCapped(context, client, key, request.ttl ?? keyTtlSeconds);
     await awaitApiKeyReplication(context, client, key);
     const file = values.output ?? '';
     context.output.result({ ...apiKeyToJson(at, key), roleId, file, again: key.again }, () =>

@@ -46,7 +46,7 @@ export const command = defineCommand({
     }
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const client = await openApiKeyClientForRole(session, role, values.mount);
-    const { loginTtl } = client.role;
+    const { tokenTtlSeconds } = client.role;
     const targets =
       values.replaced === true
         ? listReplacedApiKeysToRevoke(await client.list()).map(({ accessor }) => accessor)
@@ -61,13 +61,13 @@ export const command = defineCommand({
         failures.push(error);
       }
     }
-    context.output.result({ role, revoked, loginsEndWithin: loginTtl }, () => {
+    context.output.result({ role, revoked, loginsEndWithin: tokenTtlSeconds }, () => {
       if (revoked.length === 0) return ['No key was revoked.'];
       const { paint } = context.output;
       return [
         ...revoked.map((one) => `${paint.good('revoked')}  ${one}`),
-        loginTtl > 0
-          ? `Tokens obtained with a revoked key expire within ${formatDuration(loginTtl)}.`
+        tokenTtlSeconds > 0
+          ? `Tokens obtained with a revoked key expire within ${formatDuration(tokenTtlSeconds)}.`
           : "Tokens obtained with a revoked key stay valid for the server's default TTL.",
       ];
     });

@@ -59,14 +59,14 @@ export const command = defineCommand({
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const keys = await openApiKeyClientForRole(session, role, values.mount);
     const { at } = keys;
-    const { roleId = null, keyTtl } = keys.role;
+    const { roleId = null, keyTtlSeconds } = keys.role;
     const buildRequest = async (): Promise<ApiKeyRequest> => {
       const oldKey = findCurrentKey(await keys.list(), holder, role);
       return {
         holder,
         networks: oldKey.networks,
         // The role's TTL may have been lowered since the old key was issued.
-        ttl: ttl ?? (oldKey.ttl > 0 && (keyTtl === 0 || oldKey.ttl < keyTtl) ? oldKey.ttl : undefined),
+        ttl: ttl ?? (oldKey.ttl > 0 && (keyTtlSeconds === 0 || oldKey.ttl < keyTtlSeconds) ? oldKey.ttl : undefined),
         replaces: { accessor: oldKey.accessor, until: Date.now() + overlap * 1000 },
       };
     };
