@@ -73,12 +73,13 @@ describe('a database of countries', () => {
     );
   });
 
-  it('accepts a country without networks, unless every country would be blocked', () => {
+  it('accepts a country without networks, unless every country would be blocked', async () => {
     const list = (refused: 'these' | 'others', ...codes: readonly string[]): readonly string[] =>
       listBlockedCountryNetworks(database, { codes: new Set(codes), refused });
     expect(list('these', 'FR', 'BV')).toEqual(list('these', 'FR'));
     expect(list('others', 'DE', 'BV')).toEqual(list('others', 'DE'));
-    expect(() => list('others', 'BV')).toThrow('would block every country');
+    expect(await codeOf(() => list('others', 'BV'))).toBe('usage');
+    expect(() => list('others', 'BV')).toThrow(/every country.*BV/);
   });
 
   it('is refused where it is none, or is cut off', async () => {

@@ -8,6 +8,7 @@ import { WatchMetrics } from '../../../src/watch/metrics/metrics.ts';
 import { type MetricsServer, parseMetricsAddress, serveMetrics } from '../../../src/watch/metrics/serve.ts';
 import { CANARY_PATH_PREFIX, AuditLogWatcher } from '../../../src/watch/watcher.ts';
 import { readTracked } from '../../structure/source-tree.ts';
+import { codeOf } from '../../support/errors.ts';
 import { sampled } from '../samples.ts';
 
 const NOW = Date.UTC(2026, 11, 20, 12);
@@ -92,11 +93,12 @@ describe('the address of the metrics', () => {
     });
   });
 
-  it('is a host and a port', () => {
+  it('is a host and a port', async () => {
     expect(parseMetricsAddress('127.0.0.1:9105')).toEqual({ host: '127.0.0.1', port: 9105 });
     expect(parseMetricsAddress('[::1]:9105')).toEqual({ host: '::1', port: 9105 });
     for (const wrong of ['', '9105', ':9105', '::1:9105', '127.0.0.1:99999', 'http://localhost:1']) {
-      expect(() => parseMetricsAddress(wrong)).toThrow('--metrics must be');
+      expect(await codeOf(() => parseMetricsAddress(wrong)), wrong).toBe('usage');
+      expect(() => parseMetricsAddress(wrong)).toThrow('--metrics');
     }
   });
 });

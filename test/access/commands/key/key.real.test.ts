@@ -60,7 +60,8 @@ describe(`access key on ${SERVER}`, () => {
     // The file can be used as it is, by the line that was printed; here it comes from the wrong address.
     const login = /--login (\S+)/.exec(ended.stdout)?.[1] ?? '';
     const leaked = await bench.accessAs({ BAO_TOKEN: '' }, 'key', 'list', 'ci', '--login', login);
-    expect(leaked.stderr).toContain("the role's bound CIDRs");
+    expect(errorCode(leaked)).toBe('denied');
+    expect(leaked.stderr).toContain('bound CIDRs');
     expect(errorCode(await key({}, 'issue', 'ci', '--holder', 'github'))).toBe('usage');
     expect(errorCode(await issue('github', 'github.key'))).toBe('file-exists');
     expect(await keysOf('github')).toHaveLength(1);
