@@ -77,7 +77,8 @@ const NAME_SEGMENT = /^[a-z0-9]*(?:[A-Z][a-z]{2,}[0-9]*)*[A-Z0-9]*$/;
 export function replaceBase64Shares(text: string, replacement: string): string {
   return text.replaceAll(LONG_WORD, (word) => {
     const starts = [...iterateShareCandidates(word)]
-      .filter(({ text: candidate, isWhole, isNames }) => isWhole && !isNames && looksRandom(candidate))
+      .filter(({ isWhole }) => isWhole)
+      .filter(({ text: candidate, isNames }) => (!isNames && looksRandom(candidate)) || isHighlyIrregular(candidate))
       .filter(({ text: candidate }) => !LEASE.test(`/${candidate}`))
       .filter(({ text: candidate }) => !candidate.split('/').every((segment) => NAME_SEGMENT.test(segment)))
       .map(({ start }) => start);
@@ -117,6 +118,22 @@ function looksRandom(word: string): boolean {
   const hasBothCases = /[a-z]/.test(word) && /[A-Z]/.test(word);
   return hasBothCases && slashes <= (/[0-9+]/.test(word) ? word.length / 7 : 1);
 }
+
+/** Patterns that are common in random base64 and rare in names, with their weights. Paths have more slashes. */
+const IRREGULARITIES: readonly (readonly [pattern: RegExp, weight: number])[] = [
+  [/[a-z0-9](?=[A-Z])|[0-9](?=[a-z])/g, 1],
+  [/[jqxz+]/gi, 1],
+  [/(?=[b-df-hj-np-tv-z]{4})/gi, 1],
+  [/[+=]|\/(?=\/)/g, 2],
+  [/\//g, -1],
+];
+/** Fewer than 1 in 10,000 paths of 44 characters that consist of identifiers and acronyms reach this score. */
+const MIN_IRREGULARITY_SCORE = 15;
+
+/** Recognises a share that by chance has no digit, many slashes or many word-like runs. */
+const isHighlyIrregular = (text: string): boolean =>
+  IRREGULARITIES.reduce((score, [pattern, weight]) => score + weight * (text.match(pattern)?.length ?? 0), 0) >=
+  MIN_IRREGULARITY_SCORE;
 
 /** A substring with the length of a base64 share. */
 interface ShareCandidate {

@@ -21,6 +21,15 @@ it.each([33, 32])('redacts a base64 share of %i bytes anywhere in a path', (leng
   );
 });
 
+it.each([
+  ['no digit', 'XnIRmf/QFTtlhDZyuzokGVGk/cic/CgjNNcKxRrymiIl'],
+  ['no digit, and padding', 'GLWqOz/HHVRTQ/JRaUJVQfOsTyionodcYMOy/Z/pyUQ='],
+  ['many word-like runs', 'KN9aelTCeifJxklfyn8ODlrxxdyhXXkjhl6tndvZMrqe'],
+  ['many slashes', '//iNX4j+r/Rb///Z/GtPZ9I+uTUES6K84CTgOeCoYUpA'],
+])('redacts a share with %s', (_kind, share) => {
+  expect(sanitiseLogText(`read kv/team-a/${share}`)).toBe('read kv/team-a/[redacted]');
+});
+
 it('keeps the path around a share', () => {
   expect(sanitiseLogText(`read secret/data/${SHARE}/config`)).toBe('read secret/data/[redacted]/config');
 });
