@@ -11,6 +11,7 @@ import {
   computeWalletState,
   type Wallet,
 } from '../../shares/share-version-state.ts';
+import { mergeSignedStatements } from '../../shares/merge-signed-statements.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
 import { syncSignedStatements } from '../../shares/sync-signed-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
@@ -105,11 +106,15 @@ async function copyStatements(
   const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
   const check = verifyStagedEpochs(context, wallet);
   let previousStatements: readonly PublishedEpochStatement[] | undefined;
-  let targetEpoch: number | undefined;
+  // An unread KV store may hold the latest commit record, so each store's first successful read counts towards the
+  // starting epoch. Until a store has been read, its error prevents a successful exit.
+  let firstReads = new Map<string, readonly PublishedEpochStatement[]>();
   for (let intervalMs = INITIAL_POLL_INTERVAL_MS; ; intervalMs = nextPollInterval(intervalMs)) {
     const collected = await syncSignedStatements(wallet, reached, check);
     const status = computeWalletStatus(wallet, computeWalletState(wallet, collected.statements));
-    targetEpoch ??= status.committed + (waitForNextEpoch ? 1 : 0);
+    firstReads = new Map([...collected.lists, ...firstReads]);
+    const startEpoch = computeWalletState(wallet, mergeSignedStatements(wallet, ...firstReads.values())).committed;
+    const targetEpoch = startEpoch + (waitForNextEpoch ? 1 : 0);
     const isDone = status.settled && status.committed >= targetEpoch;
     if (isDone || Date.now() >= deadline) {
       const copied = { ...collected, lacks: new Map([...collected.lacks].map(([node]) => [node, 0])) };
