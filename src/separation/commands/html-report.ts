@@ -61,7 +61,7 @@ export function renderSeparationHtml(
     </p>
     ${wallets.map((wallet) => renderHtmlSection(`Wallet ${wallet.name}`, safeHtml`${renderWalletTable(wallet, proof)}${renderCustodians(wallet.name, proof)}`))}
     ${renderHtmlSection('Required changes', renderList(groupSimilarBreaches(proof.breaches), renderBreach))}
-    ${renderHtmlSection('Items that could not be checked', renderGapTable(proof.doubts))}
+    ${renderHtmlSection('Items that could not be verified', renderGapTable(proof.doubts))}
     ${renderHtmlSection('Notes', renderNoteTable(proof))}
     ${renderHtmlSection('Exports used for this proof', renderExports(exports))} `;
   return renderHtmlPage(title, body, REPORT_STYLE);
@@ -72,7 +72,7 @@ function renderVerdict({ breaches, doubts }: ShareSeparationProof): Html {
     return safeHtml`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
   }
   if (doubts.length > 0) {
-    return safeHtml`<p class="verdict bad">Not proved: some items could not be read or checked.</p> `;
+    return safeHtml`<p class="verdict bad">Not proved: some items could not be verified.</p> `;
   }
   return safeHtml`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
 }

@@ -239,10 +239,10 @@ function toProofError({ breaches, doubts }: ShareSeparationProof): QuorateError 
     return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
   }
   if (doubts.length === 0) return undefined;
-  const hint = 'Fix every item that is listed as unread in the report, and run the command again.';
+  const hint = 'Fix every item that is marked UNPROVED in the report, and run the command again.';
   return new QuorateError(
     'separation-unproved',
-    'key share separation is not proved: some items could not be read or checked',
+    'key share separation is not proved: some items could not be verified',
     { hint },
   );
 }

@@ -133,7 +133,7 @@ function formatBreach({ code, what, ways, mend }: ShareSeparationBreach, paint: 
 
 function formatGap({ code, what, mend }: SeparationProofGap, paint: TextColours): string[] {
   return [
-    ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
+    ...wrapWithHangingIndent(`${paint.warn('UNPROVED')}  `, `${what} (${code})`),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
   ];
 }
@@ -166,7 +166,7 @@ function formatVerdict({ breaches, doubts, principals }: ShareSeparationProof, p
   if (breaches.length > 0)
     return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${checked}`;
   if (doubts.length > 0)
-    return `${paint.warn('not proved')}: ${formatCount(doubts.length, 'item was', 'items were')} not read; ${checked}`;
+    return `${paint.warn('not proved')}: ${formatCount(doubts.length, 'item', 'items')} could not be verified; ${checked}`;
   return `${paint.good('separated')}: no identity can access too many shares; ${checked}`;
 }
 
