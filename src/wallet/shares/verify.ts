@@ -1,4 +1,3 @@
-import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { listCurrentBackups, listNodesWithoutBackup } from './share-retirement-checks.ts';
@@ -20,6 +19,7 @@ import { isApprovedShare } from './stored-share.ts';
 import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './sync-signed-statements.ts';
 import { describeMissingCommit, listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
+import { walletFinding, type WalletFinding, type WalletFindingScope } from './wallet-finding.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
 /** The contents of one KV store. A field holds the error if it could not be read. */
@@ -28,14 +28,6 @@ export interface MpcNodeKvStoreContents {
   readonly statements: readonly PublishedEpochStatement[] | QuorateError;
   /** Operators usually cannot read these, and do not need to. */
   readonly envelopes: readonly SignedNodeStatement[] | QuorateError;
-}
-
-/** The result of one check. `open` is not an error: the item is pending, unreadable or cannot be verified. */
-export interface WalletFinding {
-  readonly verdict: 'good' | 'open' | 'wrong' | 'unreachable';
-  readonly node?: string;
-  readonly epoch?: number;
-  readonly text: string;
 }
 
 /**
@@ -60,12 +52,12 @@ export async function verifyWallet(
   for (const { node, statements } of stores) {
     if (statements instanceof QuorateError) {
       // Corrupt data is a failed check, unlike an unreachable server.
-      const verdict = statements.code === 'statement-invalid' ? 'wrong' : 'unreachable';
-      findings.push({ verdict, node, text: `cannot read its KV store: ${statements.message}` });
+      const severity = statements.code === 'statement-invalid' ? 'error' : 'unchecked';
+      findings.push(walletFinding('kv-store', severity, `cannot read its KV store: ${statements.message}`, { node }));
     } else lists.set(node, statements);
   }
   const merged = mergeSignedStatements(wallet, ...lists.values());
-  const walletState = runCheck(findings, () => computeWalletState(wallet, merged));
+  const walletState = runCheck(findings, 'statements', () => computeWalletState(wallet, merged));
   if (walletState === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, merged));
   const epochs = listRelevantEpochs(walletState);
@@ -74,7 +66,7 @@ export async function verifyWallet(
       findings.push(...listContradictionFindings(epoch));
   }
   if (walletState.committed === 0)
-    findings.push({ verdict: 'open', text: describeMissingCommit(lists.size < stores.length) });
+    findings.push(walletFinding('commit-record', 'note', describeMissingCommit(lists.size < stores.length)));
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
     findings.push(...epochFindings(wallet, walletState, epoch));
@@ -83,18 +75,13 @@ export async function verifyWallet(
     if (key !== undefined) keys.set(epoch.epoch, key);
     const declaredKey = headers[0]?.commitment[0];
     if (declaredKey !== undefined && !isSamePublicKey(declaredKey, wallet.publicKey ?? declaredKey)) {
-      findings.push({
-        verdict: 'wrong',
-        epoch: epoch.epoch,
-        text: "the shares' public key does not match the one in quorate.yaml",
-      });
+      const message = "the shares' public key does not match the one in quorate.yaml";
+      findings.push(walletFinding('public-key', 'error', message, { epoch: epoch.epoch }));
     }
   }
   if (new Set(keys.values()).size > 1) {
-    findings.push({
-      verdict: 'wrong',
-      text: `key share epochs ${[...keys.keys()].join(' and ')} have different public keys`,
-    });
+    const message = `key share epochs ${[...keys.keys()].join(' and ')} have different public keys`;
+    findings.push(walletFinding('public-key', 'error', message));
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, walletState));
@@ -104,11 +91,11 @@ export async function verifyWallet(
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );
   const anomalies = { rolledBack, unknownSigners: [] };
-  for (const { severity, text } of [
+  for (const { code, severity, text } of [
     ...listKvStoreAnomalyWarnings(wallet, walletState, anomalies),
     ...listWalletStatusWarnings(wallet, walletState),
   ])
-    findings.push({ verdict: severity, epoch: walletState.committed, text });
+    findings.push(walletFinding(code, severity === 'wrong' ? 'error' : 'note', text, { epoch: walletState.committed }));
   return findings;
 }
 
@@ -131,35 +118,25 @@ function storeFindings(
   merged: readonly PublishedEpochStatement[],
 ): WalletFinding[] {
   return [...lists].flatMap(([node, list]): WalletFinding[] => {
-    const rejected = runCheck([], () => computeWalletState(wallet, list))?.rejected ?? 0;
+    const rejected = runCheck([], 'statements', () => computeWalletState(wallet, list))?.rejected ?? 0;
     const missingCount = countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, merged));
     if (rejected > 0) {
-      return [
-        {
-          verdict: 'wrong',
-          node,
-          text: `its KV store has ${formatCount(rejected, 'signed statement', 'signed statements')} with an invalid signature or content`,
-        },
-      ];
+      const message = `its KV store has ${formatCount(rejected, 'signed statement', 'signed statements')} with an invalid signature or content`;
+      return [walletFinding('statements', 'error', message, { node })];
     }
     if (missingCount > 0) {
-      const text = `its KV store lacks ${formatCount(missingCount, 'signed statement', 'signed statements')}: run quorate shares refresh to copy them`;
-      return [{ verdict: 'open', node, text }];
+      const message = `its KV store lacks ${formatCount(missingCount, 'signed statement', 'signed statements')}: run quorate shares refresh to copy them`;
+      return [walletFinding('statements', 'note', message, { node })];
     }
-    return [
-      {
-        verdict: 'good',
-        node,
-        text: `its KV store has ${formatCount(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`,
-      },
-    ];
+    const message = `its KV store has ${formatCount(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`;
+    return [walletFinding('statements', 'ok', message, { node })];
   });
 }
 
 function listContradictionFindings({ epoch, contradicted }: ShareEpochState): WalletFinding[] {
-  const text =
+  const message =
     'this node signed two conflicting statements: its signing key may be stolen, or its state file or KV store was rolled back';
-  return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
+  return [...contradicted].map((node) => walletFinding('conflicting-statements', 'error', message, { node, epoch }));
 }
 
 function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpochState): WalletFinding[] {
@@ -167,36 +144,38 @@ function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpo
   const names = [...wallet.nodes.keys()].sort();
   const formatNodesMissingFrom = (members: { has(node: string): boolean }): string =>
     names.filter((name) => !members.has(name)).join(', ');
-  const addFinding = (verdict: WalletFinding['verdict'], text: string): void => {
-    findings.push({ verdict, epoch: epoch.epoch, text });
+  const scope = { epoch: epoch.epoch };
+  const addFinding = (severity: WalletFinding['severity'], message: string): void => {
+    findings.push(walletFinding('commit-record', severity, message, scope));
   };
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [formatNodesMissingFrom(epoch.staged), formatNodesMissingFrom(epoch.votes)];
-    const commitRecord = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
-    if (unstaged !== '') addFinding('open', `no new share has been stored by ${unstaged}`);
+    const commitRecord = runCheck(findings, 'commit-record', () => buildCommitRecord(wallet, epoch), scope);
+    if (unstaged !== '') addFinding('note', `no new share has been stored by ${unstaged}`);
     else if (commitRecord !== undefined)
-      addFinding('open', `all nodes have stored new shares; not yet approved by ${unsigned}`);
+      addFinding('note', `all nodes have stored new shares; not yet approved by ${unsigned}`);
     return findings;
   }
   const commitRecord = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
-  const rebuiltRecord = runCheck(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
+  const rebuiltRecord = runCheck(findings, 'commit-record', () => buildCommitRecord(wallet, epoch), scope);
   if (rebuiltRecord === undefined) {
     // Without all staged statements, the record's shares cannot be verified to belong together.
     if (findings.length === 0)
       addFinding(
-        'wrong',
+        'error',
         `all nodes approved these shares, but the signed statements that describe the shares of ${formatNodesMissingFrom(epoch.staged)} are missing`,
       );
   } else if (JSON.stringify(rebuiltRecord) === JSON.stringify(commitRecord))
-    addFinding('good', 'committed: all nodes signed their approval of these shares');
-  else addFinding('wrong', 'the shares that the nodes approved differ from the shares that they announced');
+    addFinding('ok', 'committed: all nodes signed their approval of these shares');
+  else addFinding('error', 'the shares that the nodes approved differ from the shares that they announced');
   const unacknowledged = formatNodesMissingFrom({
     has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name),
   });
   if (epoch.epoch === walletState.committed) {
-    addFinding(
-      unacknowledged === '' ? 'good' : 'open',
-      unacknowledged === '' ? 'acknowledged by all nodes' : `not acknowledged by ${unacknowledged}`,
+    findings.push(
+      unacknowledged === ''
+        ? walletFinding('acknowledgements', 'ok', 'acknowledged by all nodes', scope)
+        : walletFinding('acknowledgements', 'note', `not acknowledged by ${unacknowledged}`, scope),
     );
   }
   return findings;
@@ -212,15 +191,15 @@ async function checkEpochCommitment(
   if (first === undefined) return undefined;
   try {
     const { publicKey, by } = await checkCommitment(headers);
-    const text =
+    const message =
       by === 'nobody'
         ? `the shares' public commitment was not checked: quorate cannot verify ${first.scheme}, and no verifier program ran on this machine`
         : `the shares' public commitment is valid (${first.scheme}${by === 'verifier' ? ', checked by the verifier program' : ''})`;
-    findings.push({ verdict: by === 'nobody' ? 'open' : 'good', epoch, text });
+    findings.push(walletFinding('commitment', by === 'nobody' ? 'note' : 'ok', message, { epoch }));
     return publicKey;
   } catch (error) {
     if (!isQuorateError(error, 'commitment-mismatch')) throw error;
-    findings.push({ verdict: 'wrong', epoch, text: error.message });
+    findings.push(walletFinding('commitment', 'error', error.message, { epoch }));
     return undefined;
   }
 }
@@ -231,21 +210,24 @@ function envelopeFindings(
   { node, statements, envelopes }: MpcNodeKvStoreContents,
 ): WalletFinding[] {
   if (envelopes instanceof QuorateError) {
-    if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];
-    const text = 'its encrypted shares were not checked: this Vault token cannot read them, and does not need to';
-    if (envelopes.code === 'denied') return [{ verdict: 'open', node, text }];
+    if (envelopes.code === 'statement-invalid')
+      return [walletFinding('encrypted-share', 'error', envelopes.message, { node })];
+    const message = 'its encrypted shares were not checked: this Vault token cannot read them, and does not need to';
+    if (envelopes.code === 'denied') return [walletFinding('encrypted-share', 'note', message, { node })];
     // A store whose statements are unreadable too has already been reported.
     if (statements instanceof QuorateError) return [];
-    return [{ verdict: 'unreachable', node, text: `cannot read its encrypted shares: ${envelopes.message}` }];
+    return [
+      walletFinding('encrypted-share', 'unchecked', `cannot read its encrypted shares: ${envelopes.message}`, { node }),
+    ];
   }
   const unreadable: WalletFinding[] = [];
   const stored = new Map<number, SignedNodeStatement>();
   for (const envelope of envelopes) {
     const parsed = runCheck(
       unreadable,
+      'encrypted-share',
       () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text),
-      undefined,
-      node,
+      { node },
     );
     if (parsed !== undefined) stored.set(parsed.header.epoch, envelope);
   }
@@ -253,37 +235,31 @@ function envelopeFindings(
     const { epoch, staged } = epochState;
     const announced = staged.get(node);
     if (announced === undefined) return [];
+    const report = (severity: WalletFinding['severity'], message: string): WalletFinding[] => [
+      walletFinding('encrypted-share', severity, message, { node, epoch }),
+    ];
     const envelope = stored.get(epoch);
     if (envelope === undefined) {
       // A node that was restored has only the committed epoch.
       const isEarlier = epochs.some((other) => other.commit !== undefined && other.epoch > epoch);
-      const text = 'its encrypted share is missing from its KV store';
-      return [{ verdict: isEarlier ? 'open' : 'wrong', node, epoch, text }];
+      return report(isEarlier ? 'note' : 'error', 'its encrypted share is missing from its KV store');
     }
     if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, envelope, epoch) || envelope.node !== node) {
-      return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
+      return report('error', 'its stored share was not signed by this node');
     }
     if (sha256OfText(envelope.text) !== announced.envelope) {
       if (
         epochState.commit !== undefined &&
         isApprovedShare(wallet, epochState, envelope, parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text).header)
       ) {
-        return [
-          {
-            verdict: 'good',
-            node,
-            epoch,
-            text: 'its encrypted share was restored from a backup, and matches the share announced to the other nodes',
-          },
-        ];
+        return report(
+          'ok',
+          'its encrypted share was restored from a backup, and matches the share announced to the other nodes',
+        );
       }
-      return [
-        { verdict: 'wrong', node, epoch, text: 'its stored share differs from the share announced to the other nodes' },
-      ];
+      return report('error', 'its stored share differs from the share announced to the other nodes');
     }
-    return [
-      { verdict: 'good', node, epoch, text: 'its encrypted share matches the share announced to the other nodes' },
-    ];
+    return report('ok', 'its encrypted share matches the share announced to the other nodes');
   });
   return [...unreadable, ...epochResults];
 }
@@ -297,18 +273,22 @@ function backupFindings(wallet: Wallet, walletState: WalletState): WalletFinding
     .filter((node) => !nodesWithoutBackup.includes(node))
     .map((node) => {
       const copies = Math.max(...listCurrentBackups(wallet, current, node).map((one) => one.copies.length));
-      const text = `this node reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
-      return { verdict: 'good', node, epoch: current.epoch, text };
+      const message = `this node reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
+      return walletFinding('backup', 'ok', message, { node, epoch: current.epoch });
     });
 }
 
-function runCheck<T>(findings: WalletFinding[], check: () => T, epoch?: number, node?: string): T | undefined {
+function runCheck<T>(
+  findings: WalletFinding[],
+  code: WalletFinding['code'],
+  check: () => T,
+  scope?: WalletFindingScope,
+): T | undefined {
   try {
     return check();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    const subject = omitUndefined({ epoch, node });
-    findings.push({ verdict: 'wrong', ...subject, text: error.message });
+    findings.push({ ...walletFinding(code, 'error', error.message, scope), error: error.code });
     return undefined;
   }
 }

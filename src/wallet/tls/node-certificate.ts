@@ -1,5 +1,6 @@
 import { createPrivateKey, webcrypto, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
+import { errorFinding, type Finding } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { readSecretFile, readTextFile, replaceFile } from '../../core/files/files.ts';
@@ -111,15 +112,21 @@ export async function checkNodeTlsFiles(
   folder: string,
   key: PinnedSigningKey,
   { own, peers }: NodeTrustRoots,
-): Promise<{ readonly faults: readonly string[]; readonly expires?: Date }> {
+): Promise<{ readonly problems: readonly Finding[]; readonly expires?: Date }> {
   const file = join(folder, NODE_TLS_FILES.node);
   const pem = await readSecretFile(file).catch(ignoreMissingFileError);
   const trustedRoots = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(ignoreMissingFileError);
-  const faults =
+  const problems =
     trustedRoots?.trim() === concatCertificates(peers).trim()
       ? []
-      : [`${NODE_TLS_FILES.peers} does not contain the other nodes' pinned root certificates`];
-  if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
+      : [
+          errorFinding(
+            'peer-roots',
+            `${NODE_TLS_FILES.peers} does not contain the other nodes' pinned root certificates`,
+          ),
+        ];
+  if (pem === undefined)
+    return { problems: [...problems, errorFinding('certificate-missing', `${file} does not exist`)] };
   let certificate: X509Certificate;
   let keyMatchesCertificate: boolean;
   try {
@@ -127,7 +134,8 @@ export async function checkNodeTlsFiles(
     certificate = new X509Certificate(text);
     keyMatchesCertificate = certificate.checkPrivateKey(createPrivateKey(text));
   } catch {
-    return { faults: [...faults, `${file} does not contain a private key and a certificate`] };
+    const message = `${file} does not contain a private key and a certificate`;
+    return { problems: [...problems, errorFinding('certificate-invalid', message)] };
   } finally {
     pem.wipe();
   }
@@ -137,12 +145,13 @@ export async function checkNodeTlsFiles(
     !certificate.verify(parseSigningPublicKey(key)) ||
     certificate.subjectAltName !== names
   ) {
-    faults.push(`${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root certificate`);
+    const message = `${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root certificate`;
+    problems.push(errorFinding('certificate-mismatch', message));
   }
   const expires = certificate.validToDate;
   if (expires.getTime() - Date.now() < MIN_REMAINING_VALIDITY_MS)
-    faults.push(`${NODE_TLS_FILES.node} was not renewed in time`);
-  return { faults, expires };
+    problems.push(errorFinding('certificate-expiry', `${NODE_TLS_FILES.node} was not renewed in time`));
+  return { problems, expires };
 }
 
 function ignoreMissingFileError(error: unknown): undefined {

@@ -43,7 +43,7 @@ function setUp(crash?: () => boolean) {
       return { by: 'nobody' };
     });
     return findings
-      .filter(({ verdict }) => verdict === 'wrong')
+      .filter(({ severity }) => severity === 'error')
       .map(({ node, epoch }) => `${node ?? ''} ${String(epoch)}`);
   };
   return { ...world, booted, state, wrong };

@@ -6,10 +6,10 @@ import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts'
 import { syncSignedStatements } from '../../../src/wallet/shares/sync-signed-statements.ts';
 import {
   type CommitmentChecker,
-  type WalletFinding,
   type MpcNodeKvStoreContents,
   verifyWallet,
 } from '../../../src/wallet/shares/verify.ts';
+import { toWalletFindingJson, walletFinding, type WalletFinding } from '../../../src/wallet/shares/wallet-finding.ts';
 import { makeWorld } from './simulated-wallet.ts';
 
 const { BASE, Fn } = secp256k1.Point;
@@ -39,21 +39,25 @@ function setUp() {
   return { ...world, stageAll, stores, verify };
 }
 
-const verdicts = (findings: readonly WalletFinding[]): string[] => [...new Set(findings.map(({ verdict }) => verdict))];
+const severities = (findings: readonly WalletFinding[]): string[] => [
+  ...new Set(findings.map(({ severity }) => severity)),
+];
 const wrong = (findings: readonly WalletFinding[]): string[] =>
-  findings.filter(({ verdict }) => verdict === 'wrong').map(({ text, node }) => `${node ?? ''}: ${text}`);
+  findings
+    .filter(({ severity }) => severity === 'error')
+    .map(({ code, node, message }) => `${code} ${node ?? '-'}: ${message}`);
 
 describe('verifying a wallet', () => {
   it('finds all well where it is, at every stage of a move', async () => {
     const { stageAll, settle, verify, north, wallet } = setUp();
-    expect(verdicts(await verify())).toEqual(['good', 'open']);
+    expect(severities(await verify())).toEqual(['ok', 'note']);
     for (const epoch of [1, 2]) {
       await stageAll(epoch);
       expect(wrong(await verify())).toEqual([]);
       await runNextRefreshStep(wallet, north.over());
       expect(wrong(await verify())).toEqual([]);
       await settle();
-      expect(verdicts(await verify())).toEqual(['good']);
+      expect(severities(await verify())).toEqual(['ok']);
     }
   });
 
@@ -61,7 +65,7 @@ describe('verifying a wallet', () => {
     const { stageAll, settle, verify, stores, south } = setUp();
     await stageAll(1);
     const staged = await verify();
-    expect(staged.filter(({ verdict }) => verdict === 'open').map(({ node, epoch }) => node ?? epoch)).toEqual([
+    expect(staged.filter(({ severity }) => severity === 'note').map(({ node, epoch }) => node ?? epoch)).toEqual([
       'north',
       'south',
       undefined,
@@ -71,11 +75,13 @@ describe('verifying a wallet', () => {
     const [first, second] = stores() as [MpcNodeKvStoreContents, MpcNodeKvStoreContents];
     const away = new QuorateError('server-unreachable', 'south refused the connection');
     const unreachable = await verify([first, { ...second, statements: away, envelopes: away }]);
-    expect(unreachable).toContainEqual(expect.objectContaining({ verdict: 'unreachable', node: 'south' }));
+    expect(unreachable).toContainEqual(
+      expect.objectContaining({ code: 'kv-store', severity: 'unchecked', node: 'south' }),
+    );
     const denied = { ...second, envelopes: new QuorateError('denied', 'no') };
-    expect(verdicts(await verify([first, denied]))).toEqual(['good', 'open']);
+    expect(severities(await verify([first, denied]))).toEqual(['ok', 'note']);
     south.disk.statements = south.disk.statements.slice(0, 2);
-    expect(verdicts(await verify())).toEqual(['good', 'open']);
+    expect(severities(await verify())).toEqual(['ok', 'note']);
   });
 
   it('sees a rollback without reading the shares, also after the statements were copied back', async () => {
@@ -88,7 +94,7 @@ describe('verifying a wallet', () => {
       wallet,
       all.map(({ over }) => ({ node: over().name, store: over().store })),
     );
-    expect(wrong(await verify(asOperator()))).toEqual([expect.stringContaining('south')]);
+    expect(wrong(await verify(asOperator()))).toEqual([expect.stringMatching(/^store-rolled-back .*south/)]);
     expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'acknowledged', epoch: 1 });
     expect(wrong(await verify(asOperator()))).toEqual([]);
   });
@@ -108,8 +114,8 @@ describe('verifying a wallet', () => {
     if (one === undefined || envelope === undefined) throw new Error('there are some');
     const forged = { ...one, text: one.text.replace('"threshold":2', '"threshold":1') };
     expect(await find({ statements: [...sound.statements, forged] })).toHaveLength(1);
-    expect(await find({ envelopes: [] })).toEqual([expect.stringContaining('south')]);
-    expect(await find({ envelopes: north.disk.envelopes })).toEqual([expect.stringContaining('south')]);
+    expect(await find({ envelopes: [] })).toEqual([expect.stringContaining('encrypted-share south')]);
+    expect(await find({ envelopes: north.disk.envelopes })).toEqual([expect.stringContaining('encrypted-share south')]);
     expect(await find({ envelopes: [{ ...envelope, signature: one.signature }] })).toHaveLength(1);
     expect(await find({ envelopes: [{ ...envelope, text: '{}' }] })).toHaveLength(2);
   });
@@ -119,7 +125,7 @@ describe('verifying a wallet', () => {
     await stageAll(1);
     const findings = await verifyWallet({ ...wallet, threshold: 1 }, stores(), () => Promise.resolve({ by: 'nobody' }));
     expect(wrong(findings)).toEqual([
-      ": treasury, epoch 1: north stored a share with threshold 2, but the wallet's threshold is 1",
+      "commit-record -: treasury, epoch 1: north stored a share with threshold 2, but the wallet's threshold is 1",
     ]);
   });
 
@@ -128,7 +134,24 @@ describe('verifying a wallet', () => {
     await stageAll(1);
     await stageAll(2, 8n);
     await settle(0);
-    expect(wrong(await verify())).toEqual([expect.stringContaining('different public keys')]);
+    expect(wrong(await verify())).toEqual([expect.stringMatching(/^public-key -: .*epochs 1 and 2/)]);
+  });
+});
+
+describe('the JSON of a finding', () => {
+  it.each([
+    ['ok', 'good'],
+    ['note', 'open'],
+    ['error', 'wrong'],
+    ['unchecked', 'unreachable'],
+  ] as const)('reports the severity %s as the verdict %s', (severity, verdict) => {
+    expect(toWalletFindingJson(walletFinding('backup', severity, 'text'))).toStrictEqual({ verdict, text: 'text' });
+  });
+
+  it('appends the fix to the text, and omits the codes', () => {
+    const finding = walletFinding('share', 'error', 'no key', { node: 'north', epoch: 2 });
+    const json = toWalletFindingJson({ ...finding, fix: 'Restore it.', error: 'file-missing' });
+    expect(json).toStrictEqual({ verdict: 'wrong', node: 'north', epoch: 2, text: 'no key. Restore it.' });
   });
 });
 

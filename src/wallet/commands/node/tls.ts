@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
+import { errorFinding, type Finding, hasErrorFinding, okFinding } from '../../../core/diagnostic-finding.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { Secret } from '../../../core/secret.ts';
@@ -152,12 +153,19 @@ async function createRoot(
 /** A root that expires within this time is reported: all machines need its replacement before then. */
 const ROOT_EXPIRY_WARNING_MS = 60 * 24 * 60 * 60 * 1000;
 
-interface TlsFinding {
+interface TlsFinding extends Finding {
   readonly node: string;
-  readonly names?: readonly string[];
-  readonly expires?: string;
-  /** The problem, if there is one. */
-  readonly fault?: string;
+  /** The details of a certificate that was verified. */
+  readonly certificate?: { readonly names: readonly string[]; readonly expires: string };
+}
+
+/** Converts a finding to the JSON of `node tls --check`, in which only a problem has a message. */
+function toTlsFindingJson({ node, certificate, severity, message }: TlsFinding): object {
+  return { node, ...certificate, ...(severity === 'ok' ? {} : { fault: message }) };
+}
+
+function validCertificateFinding(code: string, node: string, names: readonly string[], expires: string): TlsFinding {
+  return { ...okFinding(code, `valid until ${expires}: ${names.join(', ')}`), node, certificate: { names, expires } };
 }
 
 async function checkWalletTls(
@@ -170,36 +178,34 @@ async function checkWalletTls(
   const findings = await Promise.all(
     [...wallet.nodes].map(([node, key]) => checkTlsRoot(wallet.name, node, key, tlsRoots.get(node))),
   );
-  if (findings.every(({ fault }) => fault === undefined))
-    findings.push(...(await checkTlsFiles(context, loadedWallet, values, output)));
+  if (!hasErrorFinding(findings)) findings.push(...(await checkTlsFiles(context, loadedWallet, values, output)));
   const { paint } = context.output;
-  context.output.result({ wallet: wallet.name, findings }, () =>
+  context.output.result({ wallet: wallet.name, findings: findings.map(toTlsFindingJson) }, () =>
     formatTable(
-      findings.map(({ node, names = [], expires, fault }) => [
-        fault === undefined ? paint.good('good') : paint.bad('WRONG'),
+      findings.map(({ severity, node, message }) => [
+        severity === 'ok' ? paint.good('good') : paint.bad('WRONG'),
         node,
-        fault ?? `valid until ${expires ?? ''}: ${names.join(', ')}`,
+        message,
       ]),
     ),
   );
-  return findings.some(({ fault }) => fault !== undefined) ? EXIT.unverified : undefined;
+  return hasErrorFinding(findings) ? EXIT.unverified : undefined;
 }
 
 async function checkTlsRoot(wallet: string, node: string, key: string, text: string | undefined): Promise<TlsFinding> {
-  if (text === undefined) return { node, fault: 'has no TLS root certificate (tls-root) in quorate.yaml' };
+  if (text === undefined)
+    return { ...errorFinding('root-missing', 'has no TLS root certificate (tls-root) in quorate.yaml'), node };
   const { verifyNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   try {
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
-    const finding = { node, names, expires: expires.toISOString() };
+    const expiry = expires.toISOString();
+    const finding = validCertificateFinding('root', node, names, expiry);
     const expiresSoon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
-    return expiresSoon
-      ? {
-          ...finding,
-          fault: `its root certificate expires at ${finding.expires}: create a new root with quorate node tls --root`,
-        }
-      : finding;
+    if (!expiresSoon) return finding;
+    const message = `its root certificate expires at ${expiry}: create a new root with quorate node tls --root`;
+    return { ...finding, ...errorFinding('root-expiry', message) };
   } catch (error) {
-    if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
+    if (isQuorateError(error, 'signature-invalid')) return { ...errorFinding('root-invalid', error.message), node };
     throw error;
   }
 }
@@ -220,11 +226,11 @@ async function checkTlsFiles(
       throw error;
     },
   );
-  if (trustRoots instanceof QuorateError) return [{ node: 'all', fault: trustRoots.message }];
+  if (trustRoots instanceof QuorateError) return [{ ...errorFinding('trust-roots', trustRoots.message), node: 'all' }];
   if (output === undefined) return [];
   const { checkNodeTlsFiles } = await import('../../tls/node-certificate.ts');
   const key = loadedWallet.wallet.nodes.get(node) ?? '';
-  const { faults, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trustRoots);
-  if (faults.length > 0) return faults.map((fault) => ({ node, fault }));
-  return [{ node, names: [`the files in ${output}`], expires: expires?.toISOString() ?? '' }];
+  const { problems, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trustRoots);
+  if (problems.length > 0) return problems.map((problem) => ({ ...problem, node }));
+  return [validCertificateFinding('certificate', node, [`the files in ${output}`], expires?.toISOString() ?? '')];
 }

@@ -1,5 +1,6 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { rethrowUnexpected } from '../../../core/errors.ts';
+import { type QuorateError, rethrowUnexpected } from '../../../core/errors.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { findBackups, isOnSeparateFileSystem } from '../../backup/backup-copies.ts';
 import { listNodesWithoutBackup } from '../../shares/share-retirement-checks.ts';
 import type { ShareEpochState, Wallet } from '../../shares/share-version-state.ts';
@@ -7,7 +8,7 @@ import { readCommittedEpoch } from '../../shares/node-state.ts';
 import { readVerifiedShareHeader } from '../../shares/stored-share.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import { verifyStoredShare } from '../../shares/confirm-and-retire-epochs.ts';
-import type { WalletFinding } from '../../shares/verify.ts';
+import { walletFinding, type WalletFinding } from '../../shares/wallet-finding.ts';
 import { loadBackupPlan } from '../../cli/load-mpc-node-config-and-keys.ts';
 import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-wallet.ts';
 
@@ -19,33 +20,41 @@ export async function verifyNodeShares(
   values: MpcNodeOptionValues,
 ): Promise<WalletFinding[]> {
   const { absent } = node.keys.signer;
-  const findings: WalletFinding[] =
-    absent === undefined ? [] : [{ verdict: 'wrong', text: `${absent.message}. ${absent.hint ?? ''}` }];
+  const findings: WalletFinding[] = absent === undefined ? [] : [convertErrorToFinding('signing-key', 'error', absent)];
   const runCheck = async (
+    code: WalletFinding['code'],
     epoch: number | undefined,
-    verdict: WalletFinding['verdict'],
+    severity: WalletFinding['severity'],
     check: () => Promise<readonly WalletFinding[]>,
   ): Promise<void> => {
     const checkFindings = await check().catch((error: unknown): WalletFinding[] => {
       rethrowUnexpected(error);
       if (error.code.startsWith('server-') || error.code === 'sealed') throw error;
-      return [{ verdict, text: [error.message, error.hint].filter((part) => part !== undefined).join('. ') }];
+      return [convertErrorToFinding(code, severity, error)];
     });
     findings.push(...checkFindings.map((one) => (epoch === undefined ? one : { ...one, epoch })));
   };
-  await runCheck(undefined, 'wrong', async () => {
+  await runCheck('node-state', undefined, 'error', async () => {
     const { current } = await readCommittedEpoch(loadedWallet.wallet, node);
-    await runCheck(current.epoch, 'wrong', () => checkShare(loadedWallet.wallet, node, current));
+    await runCheck('share', current.epoch, 'error', () => checkShare(loadedWallet.wallet, node, current));
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
-      await runCheck(epoch, 'open', async () => {
+      await runCheck('old-share', epoch, 'note', async () => {
         await readVerifiedShareHeader(loadedWallet.wallet, node, epoch);
-        return [{ verdict: 'open', text: 'this old share is still stored, and was decrypted successfully' }];
+        return [walletFinding('old-share', 'note', 'this old share is still stored, and was decrypted successfully')];
       });
     }
-    await runCheck(current.epoch, 'wrong', () => checkBackups(context, loadedWallet, node, current, values));
+    await runCheck('backup', current.epoch, 'error', () => checkBackups(context, loadedWallet, node, current, values));
     return [];
   });
   return findings.map((one) => ({ ...one, node: node.name }));
+}
+
+function convertErrorToFinding(
+  code: WalletFinding['code'],
+  severity: WalletFinding['severity'],
+  error: QuorateError,
+): WalletFinding {
+  return { code, severity, message: error.message, ...omitUndefined({ fix: error.hint }), error: error.code };
 }
 
 async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<WalletFinding[]> {
@@ -55,7 +64,7 @@ async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochStat
     verifier: 'was accepted by the verifier program',
     none: 'could not be checked for correctness',
   };
-  return [{ verdict: 'good', text: `its share was decrypted, and ${descriptions[check ?? 'none']}` }];
+  return [walletFinding('share', 'ok', `its share was decrypted, and ${descriptions[check ?? 'none']}`)];
 }
 
 async function checkBackups(
@@ -69,9 +78,9 @@ async function checkBackups(
   if (wallet.backups?.has(name) !== true) return [];
   const plan = loadedWallet.config && (await loadBackupPlan(context, loadedWallet, name, values));
   if (plan === undefined || plan.config.copies.length === 0) {
-    const text =
+    const message =
       'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
-    return listNodesWithoutBackup(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
+    return listNodesWithoutBackup(wallet, current).includes(name) ? [] : [walletFinding('backup', 'note', message)];
   }
   const findings: WalletFinding[] = [];
   for (const { folder } of plan.config.copies) {
@@ -85,10 +94,14 @@ async function checkBackups(
     findings.push(
       validBackup === undefined
         ? {
-            verdict: 'wrong',
-            text: `${problem}. Run quorate shares backup to rewrite the backup while the share is still readable`,
+            ...walletFinding('backup', 'error', problem),
+            fix: 'Run quorate shares backup to rewrite the backup while the share is still readable',
           }
-        : { verdict: offDisk ? 'good' : 'open', text: `${validBackup.folder} matches its signed manifest${diskNote}` },
+        : walletFinding(
+            'backup',
+            offDisk ? 'ok' : 'note',
+            `${validBackup.folder} matches its signed manifest${diskNote}`,
+          ),
     );
   }
   return findings;

@@ -1,16 +1,13 @@
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
+import { hasErrorFinding } from '../../../core/diagnostic-finding.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
 import type { MpcNodeKvStoreConnection } from '../../shares/sync-signed-statements.ts';
-import {
-  type CommitmentChecker,
-  type WalletFinding,
-  type MpcNodeKvStoreContents,
-  verifyWallet,
-} from '../../shares/verify.ts';
+import { type CommitmentChecker, type MpcNodeKvStoreContents, verifyWallet } from '../../shares/verify.ts';
+import { toWalletFindingJson, type WalletFinding, type WalletFindingJson } from '../../shares/wallet-finding.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -82,12 +79,13 @@ function report(
   sharedClusters: SameClusterNodeGroups,
   stores: readonly MpcNodeKvStoreContents[],
 ): ExitStatus {
-  context.output.result({ wallet: loadedWallet.wallet.name, findings, sharedRoot: sharedClusters }, () => [
-    ...findingLines(context, findings),
+  const rows = findings.map(toWalletFindingJson);
+  context.output.result({ wallet: loadedWallet.wallet.name, findings: rows, sharedRoot: sharedClusters }, () => [
+    ...findingLines(context, rows),
     ...formatSharedClusterWarnings(sharedClusters),
   ]);
   warnIfNoRedundancy(context, loadedWallet);
-  if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
+  if (hasErrorFinding(findings)) return EXIT.unverified;
   return getExitStatusForKvStoreErrors(
     stores.flatMap(({ statements, envelopes }) => {
       if (statements instanceof QuorateError) return [statements];
@@ -144,7 +142,7 @@ function createCommitmentChecker(
   };
 }
 
-function findingLines({ output: { paint } }: CommandContext, findings: readonly WalletFinding[]): string[] {
+function findingLines({ output: { paint } }: CommandContext, findings: readonly WalletFindingJson[]): string[] {
   const verdictLabels = {
     good: paint.good('good '),
     open: paint.strong('open '),
