@@ -182,27 +182,29 @@ export async function runRefreshSteps(
   readonly hasRetired: boolean;
   readonly waitsFor: PendingShareRefreshPhase | undefined;
 }> {
-  const steps: string[] = [];
-  let hasRetired = false;
+  const completed: CompletedRefreshStep[] = [];
   for (;;) {
     const step = await runNextRefreshStep(wallet, node);
-    if (step.did === 'nothing') return { steps, hasRetired, waitsFor: step.waitsFor };
-    const description = describeStep(step);
-    if (steps.includes(description)) {
+    if (step.did === 'nothing') {
+      const hasRetired = completed.some(({ did }) => did === 'retired');
+      return { steps: completed.map(describeStep), hasRetired, waitsFor: step.waitsFor };
+    }
+    if (completed.some(({ did, epoch }) => did === step.did && epoch === step.epoch)) {
       throw new QuorateError(
         'outcome-unknown',
-        `${node.name} ${description}, but its KV store does not show this step`,
+        `${node.name} ${describeStep(step)}, but its KV store does not show this step`,
         {
           hint: "Check in Vault's policies whether another client can write to the KV store, and try again. Nothing is lost.",
         },
       );
     }
-    steps.push(description);
-    hasRetired ||= step.did === 'retired';
+    completed.push(step);
   }
 }
 
-function describeStep({ did, epoch }: Exclude<RefreshStepResult, { did: 'nothing' }>): string {
+type CompletedRefreshStep = Exclude<RefreshStepResult, { did: 'nothing' }>;
+
+function describeStep({ did, epoch }: CompletedRefreshStep): string {
   if (did === 'lost') return `reported that this node cannot read its key share of epoch ${epoch}`;
   return did === 'found'
     ? `reported that this node can read its key share of epoch ${epoch} again`
