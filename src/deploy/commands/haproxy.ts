@@ -21,7 +21,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate deploy haproxy',
-      text: 'print haproxy.cfg, listener stanzas and rate limits; uses safe defaults if quorate.yaml has no edge section',
+      text: 'print haproxy.cfg, listener stanzas and rate limits, with safe defaults',
     },
     { command: 'quorate deploy haproxy --cluster prod-eu --output edge', text: 'write the same files to a new folder' },
   ],

@@ -52,9 +52,8 @@ export const command = defineCommand({
   },
   examples: [
     {
-      command:
-        'quorate deploy kubernetes treasury --image registry.example/mpc@sha256:... --port 7000 -- mpc-node > nodes.yaml',
-      text: 'generate manifests for all MPC nodes; review them before you apply them',
+      command: 'quorate deploy kubernetes treasury --image "$IMAGE" --port 7000 -- mpc-node',
+      text: 'print manifests for all MPC nodes; review them before you apply them',
     },
   ],
   async run(context, values, [name = '', ...program]) {

@@ -37,16 +37,16 @@ export const command = defineCommand({
   },
   examples: [
     {
-      command: 'quorate deploy systemd treasury --node north -- /usr/bin/mpc-node > quorate-node.service',
-      text: 'generate a unit for /etc/systemd/system; review it before you install it',
+      command: 'quorate deploy systemd treasury --node north -- /usr/bin/mpc-node',
+      text: 'print quorate-node.service, to review and install in /etc/systemd/system',
     },
     {
-      command: 'quorate deploy systemd treasury --node north --tls --unit timer > quorate-node-tls.timer',
-      text: 'generate the renewal timer; --unit renewal generates quorate-node-tls.service',
+      command: 'quorate deploy systemd treasury --node north --tls --unit timer',
+      text: 'print quorate-node-tls.timer; for quorate-node-tls.service: --unit renewal',
     },
     {
-      command: 'quorate deploy systemd --watch openbao -- /var/log/openbao/audit.log > quorate-watch.service',
-      text: 'generate a unit that monitors the audit logs as the user openbao',
+      command: 'quorate deploy systemd --watch openbao -- /var/log/openbao/audit.log',
+      text: 'print quorate-watch.service, which monitors the log as the user openbao',
     },
   ],
   async run(context, values, args) {

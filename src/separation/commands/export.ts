@@ -31,11 +31,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate separation export --print-policy',
-      text: 'print the required ACL policy, to pipe into bao policy write separation-export -',
+      text: 'print the required ACL policy, for bao policy write separation-export -',
     },
     {
       command: 'quorate separation export --cluster prod-eu --key ~/.ssh/id_ed25519.pub',
-      text: 'write prod-eu.separation.json and its signature; exit 5 if a path could not be read',
+      text: 'write and sign prod-eu.separation.json; exit 5 if a path is unreadable',
     },
   ],
   async run(context, values) {

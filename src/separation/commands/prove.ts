@@ -52,20 +52,20 @@ export const command = defineCommand({
   },
   examples: [
     {
-      command: 'quorate separation prove *.separation.json --allowed-signers ~/allowed_signers',
-      text: 'exit 5 if an export has gaps, or one identity can reconstruct or destroy a wallet key',
+      command: 'quorate separation prove *.separation.json --allowed-signers keys',
+      text: 'exit 5 on a gap, or if one identity can reconstruct or destroy a key',
     },
     {
-      command: 'quorate separation prove *.separation.json --allowed-signers signers --check-with-server --format json',
+      command: 'quorate separation prove *.json --allowed-signers keys --check-with-server',
       text: 'in CI: require that a temporary server cross-checks the policy evaluation',
     },
     {
-      command: 'quorate separation prove *.separation.json --allowed-signers signers --oldest 1d',
+      command: 'quorate separation prove *.json --allowed-signers keys --oldest 1d',
       text: 'in a nightly job: also exit 5 if a policy export is more than a day old',
     },
     {
-      command: 'quorate separation prove *.separation.json --allowed-signers signers --output proof.html',
-      text: 'write an HTML report of who can access each share, and how; works offline and in print',
+      command: 'quorate separation prove *.json --allowed-signers keys --output proof.html',
+      text: 'write a printable HTML report of who can access each share, and how',
     },
   ],
   async run(context, values, files) {

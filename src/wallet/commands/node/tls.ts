@@ -52,11 +52,11 @@ export const command = defineCommand({
     },
     {
       command: 'quorate node tls treasury --output -',
-      text: 'print the certificate and key as JSON, for a program that does not use files',
+      text: 'print the certificate and key as JSON, instead of writing files',
     },
     {
       command: 'quorate node tls treasury --check',
-      text: "check that quorate.yaml has every node's root certificate, and show when they expire",
+      text: "check each node's root certificate in quorate.yaml, and show its expiry",
     },
   ],
   async run(context, values, [name = '']) {

@@ -34,7 +34,7 @@ export const command = defineCommand({
       text: 'on the node: back up to the folders listed in quorate.yaml',
     },
     {
-      command: 'quorate shares backup treasury --node north --to /mnt/usb --region vault-room',
+      command: 'quorate shares backup treasury --node north --to /mnt/usb --region offsite',
       text: 'write an additional backup copy; an existing copy is only verified',
     },
   ],

@@ -53,13 +53,13 @@ export const command = defineCommand({
       text: 'show whether this node has confirmed the current key share version (epoch)',
     },
     {
-      command: 'quorate shares confirm treasury --node north --signature "$SIGNATURE" --wait 600',
-      text: 'verify the test signature; the old shares are destroyed once all nodes confirm',
+      command: 'quorate shares confirm treasury --node north --signature "$SIG" --wait 600',
+      text: 'verify a test signature; old shares are destroyed once all nodes confirm',
     },
     {
       command:
         'quorate shares confirm treasury --node north --epoch 2 --without-evidence --as Ann --reason "signed a BLS test"',
-      text: 'on every MPC node: accept the new key shares manually, if quorate cannot verify the signature algorithm',
+      text: 'on every node: confirm manually, if quorate cannot verify the signature',
     },
   ],
   async run(context, values, [name = '']) {

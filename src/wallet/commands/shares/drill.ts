@@ -36,12 +36,12 @@ export const command = defineCommand({
   },
   examples: [
     {
-      command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa --as Ann --key ~/.ssh/id_ed25519',
-      text: 'decrypt your piece of the backup passphrase with gpg, verify it, and sign a dated drill record',
+      command: 'quorate shares drill "$BACKUP_DIR" --as Ann --key ~/.ssh/id_ed25519',
+      text: 'decrypt and verify your passphrase piece, and sign a dated drill record',
     },
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa',
-      text: 'exit 5 unless a threshold of custodians has completed a backup drill within a year',
+      text: 'exit 5 unless a threshold of custodians completed a drill within a year',
     },
   ],
   async run(context, values, [path = '']) {

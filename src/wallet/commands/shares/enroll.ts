@@ -23,10 +23,10 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares enroll treasury',
-      text: 'on the MPC node: create its signing key, and print the public key for quorate.yaml',
+      text: 'on the node: create its signing key; print the public key for quorate.yaml',
     },
     {
-      command: 'quorate shares enroll treasury --module /usr/lib/hsm.so --token node --pin-file pin',
+      command: 'quorate shares enroll treasury --module ./hsm.so --token node --pin-file pin',
       text: "create the node's keys in its HSM, which they never leave",
     },
   ],

@@ -39,7 +39,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares list',
-      text: "list the wallets; exit 2 if a node's KV store is unreachable, 3 if it is sealed",
+      text: 'list the wallets; exit 2 if a KV store is unreachable, 3 if it is sealed',
     },
   ],
   async run(context, values) {

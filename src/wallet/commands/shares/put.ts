@@ -63,12 +63,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'mpc-keygen | quorate shares put treasury --node north --from-json --wait 600',
-      text: 'on each MPC node: store a new key share, while an operator runs quorate shares refresh',
+      text: 'on each MPC node: store a share while an operator runs shares refresh',
     },
     {
-      command:
-        'mpc-keygen | quorate shares put treasury --node north --scheme dkls23 --index 0 --run 7f3a --share-fd 0',
-      text: 'store a share from a program that prints only its raw bytes',
+      command: 'quorate shares put treasury --scheme dkls23 --index 0 --run 7f --share-fd 0',
+      text: 'with QUORATE_NODE_NAME set: store a raw share from standard input',
     },
   ],
   async run(context, values, [name = '']) {

@@ -56,11 +56,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares refresh treasury --node north',
-      text: 'on an MPC node: run its next refresh steps (approve, back up, confirm, destroy old shares)',
+      text: 'on an MPC node: approve, back up and confirm new shares; destroy old ones',
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: "as an operator: copy the MPC nodes' signed statements (progress reports) between their KV stores",
+      text: "as an operator: copy the nodes' progress reports between their KV stores",
     },
   ],
   async run(context, values, [name = '']) {

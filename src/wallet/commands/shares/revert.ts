@@ -19,7 +19,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares revert treasury --node north --to 1 --wait 600',
-      text: 'on every MPC node: revert to the key shares of epoch 1. An operator must run quorate shares refresh --next --wait meanwhile, to coordinate the nodes',
+      text: 'on every MPC node: revert to the key shares of epoch 1',
+    },
+    {
+      command: 'quorate shares refresh treasury --next --wait 600',
+      text: 'an operator must run this meanwhile, to coordinate the nodes',
     },
   ],
   async run(context, values, [name = '']) {

@@ -21,7 +21,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares status treasury',
-      text: "show each node's key share version; exit 2 if a KV store is unreachable, 3 if it is sealed",
+      text: "show each node's epoch; exit 2 if a KV store is unreachable, 3 if sealed",
     },
   ],
   async run(context, values, [name = '']) {

@@ -32,7 +32,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares verify treasury',
-      text: "check every node's KV store; exit 5 on a problem, 2 if a store is unreachable, 3 if it is sealed",
+      text: 'check all KV stores; exit 5 on a problem, 2 if unreachable, 3 if sealed',
     },
     {
       command: 'quorate shares verify treasury --node north',
