@@ -85,7 +85,7 @@ export function renderMpcNodeSystemdUnit(
     'RestartSec=10',
     ...STATE_DIRECTIVES,
     ...(deployment.tlsRoots === undefined ? [] : TLS_DIRECTIVES),
-    '# Owned by root, and only readable by root. This unit gets copies in memory.',
+    '# Only root should own and read these files. systemd gives this unit in-memory copies.',
     'LoadCredential=secret-id:/etc/quorate/secret-id',
     'LoadCredential=ca.pem:/etc/quorate/ca.pem',
     ...CREDENTIAL_DIRECTIVES,
@@ -111,7 +111,7 @@ const STATE_DIRECTIVES = [
   'WorkingDirectory=%S/quorate',
 ];
 const TLS_DIRECTIVES = [
-  "# The node's TLS certificate, in memory. The folder is kept when either of the two units that write it stops.",
+  "# Holds the node's TLS certificate in memory. The folder is kept when the node or the renewal service stops.",
   `RuntimeDirectory=${NODE_TLS_FOLDER.slice('/run/'.length)}`,
   'RuntimeDirectoryMode=0700',
   'RuntimeDirectoryPreserve=yes',

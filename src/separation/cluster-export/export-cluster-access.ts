@@ -303,7 +303,7 @@ const EXPORT_POLICY_RULES: readonly (readonly [path: string, capabilities: reado
   ['auth/token/roles', ['list'], 'Roles, users and groups of all auth methods.'],
   ['auth/+/role/', ['list']],
   ['auth/+/role/+', ['read']],
-  ['auth/+/role/+/role-id', ['read'], 'Role ids, which show the entity of a role. They are not the secret ids.'],
+  ['auth/+/role/+/role-id', ['read'], 'RoleIDs, which link each AppRole to its entity. SecretIDs stay unreadable.'],
   ['auth/token/roles/+', ['read']],
   ['auth/+/cel/role/', ['list']],
   ['auth/+/certs/', ['list']],
@@ -328,7 +328,7 @@ const EXPORT_POLICY_RULES: readonly (readonly [path: string, capabilities: reado
 ];
 
 const EXPORT_POLICY_ROOT_RULES: typeof EXPORT_POLICY_RULES = [
-  ['auth/token/lookup-self', ['read'], 'To look up and revoke the token itself.'],
+  ['auth/token/lookup-self', ['read'], 'Lets the token look up and revoke itself.'],
   ['auth/token/revoke-self', ['create', 'update']],
   ['sys/audit', ['read', 'sudo'], 'Audit devices, and server settings that allow other access.'],
   ['sys/config/state/sanitized', ['read']],
@@ -349,7 +349,7 @@ export function renderAclPolicyForExportCommand(namespaces: readonly string[]): 
       ]),
     ].join('\n');
   return [
-    '# For the token that runs `quorate separation export`. It can read permissions, but no secrets.',
+    '# Policy for the token that runs `quorate separation export`. It can read permissions, but no secrets.',
     block('The root namespace.', '', [...EXPORT_POLICY_RULES, ...EXPORT_POLICY_ROOT_RULES]),
     ...namespaces.map((path) => block(`The namespace ${path}.`, `${path}/`, EXPORT_POLICY_RULES)),
     '',

@@ -2,8 +2,9 @@ import { type BackupManifest, BACKUP_MANIFEST_FILE, PASSPHRASE_PIECES_FOLDER, BA
 
 /** A script that is stored with each backup, so that it can be decrypted without quorate. */
 
-export const COMBINE_PASSPHRASE_PIECES_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
-# Shamir's scheme over GF(2^8) with the polynomial of AES; the last byte is x.
+export const COMBINE_PASSPHRASE_PIECES_SCRIPT = `# Reads the decrypted pieces, one per line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
+# Shamir's secret sharing over GF(2^8) with the AES polynomial.
+# The last byte of each piece is its x coordinate.
 import sys
 def mul(a, b):
     return 0 if b == 0 else (a if b & 1 else 0) ^ mul((a << 1) ^ (0x11B if a & 0x80 else 0), b >> 1)
@@ -22,7 +23,7 @@ print(secret.hex())
 export function renderRestoreInstructions({ header, threshold, custodians }: BackupManifest): string {
   return `Backup of the key share of ${header.node}, wallet ${header.wallet}, epoch ${header.epoch}
 
-${threshold} of these custodians open it together:
+${threshold} of these custodians are required to decrypt this backup:
 ${custodians.map(({ name }) => `  ${name}`).join('\n')}
 
 With quorate, on the node:
