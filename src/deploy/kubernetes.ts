@@ -91,14 +91,14 @@ export function buildMpcNodeKubernetesManifests(
 }
 
 /**
- * Builds the TCP probes. The startup probe allows for `wait`, as the program listens only after the node has booted.
+ * Builds the TCP probes. The startup probe allows for `waitSeconds`, as the program listens only after the node has booted.
  */
 function buildProbes({
-  wait,
+  waitSeconds,
 }: MpcNodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
   const probe = { tcpSocket: { port: 'mpc' }, periodSeconds: PROBE_INTERVAL_SECONDS, timeoutSeconds: 5 };
   return {
-    startupProbe: { ...probe, failureThreshold: Math.ceil((wait + 60) / PROBE_INTERVAL_SECONDS) },
+    startupProbe: { ...probe, failureThreshold: Math.ceil((waitSeconds + 60) / PROBE_INTERVAL_SECONDS) },
     readinessProbe: probe,
     livenessProbe: { ...probe, failureThreshold: 6 },
   };
@@ -109,9 +109,9 @@ function buildStatefulSet(
   options: KubernetesOptions,
   metadata: ResourceMetadata,
 ): StatefulSet {
-  const { wallet, wait, program } = deployment;
+  const { wallet, waitSeconds, program } = deployment;
   const { image, port, login, maintenance, probes, memory } = options;
-  const bootOptions = ['--wait', wait.toString(), ...buildNodeBootTlsFlags(deployment)];
+  const bootOptions = ['--wait', waitSeconds.toString(), ...buildNodeBootTlsFlags(deployment)];
   const bootCommand = ['quorate', 'node', 'boot', wallet, ...bootOptions, '--exec', '--', ...program];
   const matchLabels = { ...metadata.labels };
   const environment = {

@@ -17,8 +17,8 @@ export interface MpcNodeDeployment {
   readonly namespace?: string;
   readonly clusterId?: string;
   readonly program: readonly string[];
-  /** How long the node waits for its Vault server, in seconds. */
-  readonly wait: number;
+  /** How long the node waits for its Vault server. */
+  readonly waitSeconds: number;
 }
 
 /** The in-memory folder from which the program reads its certificate and trusted roots. */

@@ -59,14 +59,14 @@ export function renderMpcNodeSystemdUnit(
   deployment: MpcNodeDeployment,
   { quorate, login, programNotifies, reload }: UnitOptions,
 ): string {
-  const { wallet, node, wait, program } = deployment;
+  const { wallet, node, waitSeconds, program } = deployment;
   const environment = {
     ...buildMpcNodeEnvironmentVariables(deployment),
     QUORATE_NODE_HOME: '%S/quorate',
     QUORATE_LOGIN: login,
   };
   const readyArgs = programNotifies ? [] : ['--ready'];
-  const options = ['--wait', wait.toString(), ...buildNodeBootTlsFlags(deployment), ...readyArgs];
+  const options = ['--wait', waitSeconds.toString(), ...buildNodeBootTlsFlags(deployment), ...readyArgs];
   const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
   return [
     '[Unit]',
@@ -79,7 +79,7 @@ export function renderMpcNodeSystemdUnit(
     '# READY=1 is sent by the program, or by systemd-notify, which quorate runs just before it starts the program.',
     'Type=notify',
     `NotifyAccess=${programNotifies ? 'main' : 'all'}`,
-    `TimeoutStartSec=${wait + 60}`,
+    `TimeoutStartSec=${waitSeconds + 60}`,
     "# Restart on any failure: the program's exit status cannot be distinguished from quorate's.",
     'Restart=on-failure',
     'RestartSec=10',

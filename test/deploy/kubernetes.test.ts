@@ -12,7 +12,7 @@ import { at } from '../support/http.ts';
 /* The types of kubernetes-types check the manifests against the API's schema when they are compiled. */
 
 const made = (node: string): MpcNodeDeployment => ({
-  ...{ wallet: 'treasury', node, threshold: 2, addresses: ['https://10.0.0.5:8200'], mount: 'mpc', wait: 300 },
+  ...{ wallet: 'treasury', node, threshold: 2, addresses: ['https://10.0.0.5:8200'], mount: 'mpc', waitSeconds: 300 },
   signingKeys: new Map([['north', 'ed25519:AAAA']]),
   program: ['mpc-node'],
 });

@@ -13,7 +13,7 @@ const deployment: MpcNodeDeployment = {
   addresses: ['https://a.example:8200', 'https://b.example:8200'],
   mount: 'mpc',
   program: ['/usr/bin/mpc-node', '--rate', '100%', '--name', 'a "b" $c'],
-  wait: 300,
+  waitSeconds: 300,
 };
 const login = 'approle,mount=approle,role-id=north,secret-id-file=%d/secret-id';
 const unit = (programNotifies = false): string =>

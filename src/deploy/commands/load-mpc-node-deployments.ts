@@ -30,7 +30,7 @@ export async function loadNodeDeployments(
   if (program?.length === 0)
     throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
   const known = await loadConfiguredWallet(context, name, values);
-  const wait = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
+  const waitSeconds = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
   const clusters = (await context.config())?.clusters ?? {};
   const tlsRoots = values.tls === true ? known.tlsRoots : undefined;
   if (tlsRoots !== undefined) {
@@ -47,7 +47,7 @@ export async function loadNodeDeployments(
     const clusterId = clusterConfig?.['cluster-id'];
     return {
       ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
-      ...{ addresses, mount, program: program ?? [], wait, safeguards: known.wallet },
+      ...{ addresses, mount, program: program ?? [], waitSeconds, safeguards: known.wallet },
       ...omitUndefined({ namespace: nodeNamespace, clusterId, tlsRoots }),
     };
   });

@@ -101,7 +101,7 @@ export class AccessPathSearch {
   }
 
   #push(credential: SimulatedVaultToken, trail: readonly PrivilegeEscalationStep[]): void {
-    if (!this.#evaluator.leads(credential)) return;
+    if (!this.#evaluator.mayReachSensitiveEndpoint(credential)) return;
     const key = this.#evaluator.searchKey(credential);
     if (this.#seen.has(key)) return;
     this.#seen.add(key);
@@ -227,7 +227,7 @@ export class AccessPathSearch {
   #obtainPolicies(namespace: string, trail: readonly PrivilegeEscalationStep[]): void {
     if (this.#policies.has(namespace)) return;
     this.#policies.add(namespace);
-    for (const key of this.#evaluator.mattering(namespace)) {
+    for (const key of this.#evaluator.listSensitivePolicies(namespace)) {
       const credential = this.#evaluator.alone(key);
       this.#push(credential, [...trail, { text: `obtains policy ${getPolicyName(key)}` }]);
       for (const one of this.#evaluator.forEach(key)) this.#push(one, trail);
@@ -248,7 +248,7 @@ export class AccessPathSearch {
   #write(key: NamespacedPolicyName, trail: readonly PrivilegeEscalationStep[]): void {
     const namespace = getPolicyNamespace(key);
     const attachable = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
-    if (this.#model.held.has(key)) this.#becomeAdmin(namespace, trail);
+    if (this.#model.assignedPolicies.has(key)) this.#becomeAdmin(namespace, trail);
     else if (attachable !== undefined) this.#becomeAdmin(namespace, [...trail, ...attachable.trail]);
     else this.#written.set(key, trail);
   }

@@ -67,7 +67,7 @@ export function proveShareSeparation(
     );
     const findEditors = indexWhoCanEditPolicies(principals, evaluator);
     for (const principal of principals) {
-      const credentials = principal.credentials.filter((one) => evaluator.leads(one));
+      const credentials = principal.credentials.filter((one) => evaluator.mayReachSensitiveEndpoint(one));
       const editors = findEditors(principal);
       const key = [credentials.map((one) => evaluator.searchKey(one)), editors.map((one) => evaluator.keyOf(one))]
         .map((keys) => keys.sort().join('|'))
@@ -89,7 +89,7 @@ export function proveShareSeparation(
   );
   const people = new PrincipalsByPerson(accesses, [...entityProfiles, ...(topology.people ?? []).map(identifyPerson)]);
   const evaluations = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
-  if (evaluations.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
+  if (evaluations.some(({ isComplete }) => !isComplete)) doubts.push(TOO_MANY_COMBINATIONS);
   const thresholdBreaches = evaluations.flatMap(({ breaches: walletBreaches }) => walletBreaches);
   const custody = checkCustodianSeparation(topology, models, people.each(), entityProfiles);
   doubts.push(...findUnverifiedRosters(topology, models));

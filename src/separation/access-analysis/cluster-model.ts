@@ -55,11 +55,11 @@ export class ClusterAccessModel {
   readonly export: ClusterPolicyExport;
   readonly policies = new Map<NamespacedPolicyName, ParsedPolicy>();
   /** Policies that could not be parsed. */
-  readonly strange: { readonly key: NamespacedPolicyName; readonly why: string }[] = [];
+  readonly invalidPolicies: { readonly key: NamespacedPolicyName; readonly why: string }[] = [];
   readonly roles: readonly NamespacedRole[];
   readonly groups: readonly { readonly group: ExportedGroup; readonly namespace: string }[];
   /** Policies that are held by, or can be granted through, a token, role, group or entity in the export. */
-  readonly held = new Set<NamespacedPolicyName>();
+  readonly assignedPolicies = new Set<NamespacedPolicyName>();
   readonly #entities = new Map<string, ResolvedEntity>();
   readonly #byAccessor = new Map<string, ResolvedEntity[]>();
   readonly #byAlias = new Map<string, ResolvedEntity[]>();
@@ -95,7 +95,7 @@ export class ClusterAccessModel {
       for (const member of namespacedGroup.group.groups) append(this.#parents, member, namespacedGroup.group.id);
     }
     this.#readEntities(namespaces);
-    this.#collectHeld();
+    this.#collectAssignedPolicies();
   }
 
   namespace(path: string): ExportedNamespace | undefined {
@@ -163,7 +163,7 @@ export class ClusterAccessModel {
       const key = buildNamespacedPolicyName(path, name);
       try {
         const all = parseAclPolicy(text, name)
-          .filter(({ expires }) => expires === undefined || expires > now)
+          .filter(({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > now)
           .map((rule): NamespacedPolicyRule => ({ ...rule, policy: name, namespace: path, written: rule.path }));
         const rules =
           omittedRuleId === undefined ? all : all.filter((rule) => buildPolicyRuleId(rule) !== omittedRuleId);
@@ -171,7 +171,7 @@ export class ClusterAccessModel {
         this.policies.set(key, { key, allow: { slashes, wildcards }, rules });
       } catch (error) {
         if (!isQuorateError(error, 'document-invalid')) throw error;
-        this.strange.push({ key, why: error.message });
+        this.invalidPolicies.push({ key, why: error.message });
       }
     }
   }
@@ -206,9 +206,9 @@ export class ClusterAccessModel {
     return [...all].flatMap((id) => this.#groupsById.get(id) ?? []);
   }
 
-  #collectHeld(): void {
+  #collectAssignedPolicies(): void {
     const add = (namespace: string, names: readonly string[]): void => {
-      for (const key of buildNamespacedPolicyNames(namespace, names)) this.held.add(key);
+      for (const key of buildNamespacedPolicyNames(namespace, names)) this.assignedPolicies.add(key);
     };
     for (const { namespace, policies, identityPolicies } of this.export.tokens) {
       add(namespace, policies);

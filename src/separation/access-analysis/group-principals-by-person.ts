@@ -85,9 +85,11 @@ export class PrincipalsByPerson {
    */
   reaching(isSufficient: IsSufficient): {
     readonly persons: readonly PersonWithPrincipals[];
-    readonly isWhole: boolean;
+    readonly isComplete: boolean;
   } {
-    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (subset) => isSufficient(listAccesses(subset)));
+    const { sets, isComplete } = groupCompatibleIdentities(this.#logins, (subset) =>
+      isSufficient(listAccesses(subset)),
+    );
     const numbers = new Map(this.#logins.map(({ part }, number) => [part, number]));
     const found = new Map<string, PersonWithPrincipals>();
     for (const set of sets) {
@@ -100,7 +102,7 @@ export class PrincipalsByPerson {
       const key = parts.map((part) => numbers.get(part)).join();
       if (!found.has(key)) found.set(key, this.#buildPerson(parts));
     }
-    return { persons: [...found.values()], isWhole };
+    return { persons: [...found.values()], isComplete };
   }
 
   #buildPerson(parts: readonly PrincipalAccess[]): PersonWithPrincipals {

@@ -208,7 +208,7 @@ interface CompatibleIdentitySets<T> {
   /** Maximal sets of principals that may belong to one identity. */
   readonly sets: readonly (readonly T[])[];
   /** False if the search was cut short because there were too many combinations. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   readonly steps: number;
 }
 
@@ -234,7 +234,7 @@ export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints
     for (const partition of partitions) split(partition, [...settled, attribute]);
   };
   split(all, []);
-  return { sets, isWhole: steps <= MAX_SEARCH_STEPS, steps };
+  return { sets, isComplete: steps <= MAX_SEARCH_STEPS, steps };
 }
 
 /** Returns the most common constraint whose values differ among the principals. */

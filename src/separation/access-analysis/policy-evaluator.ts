@@ -118,7 +118,7 @@ export class PolicyEvaluator {
   }
 
   /** Reports whether a policy may grant access to a sensitive endpoint. */
-  matters(key: NamespacedPolicyName): boolean {
+  mayGrantSensitiveAccess(key: NamespacedPolicyName): boolean {
     return this.#ruleTargets.has(key);
   }
 
@@ -135,11 +135,11 @@ export class PolicyEvaluator {
   );
 
   /** Returns the policies of a namespace that may grant access to a sensitive endpoint. */
-  readonly mattering = memoise((namespace: string): readonly NamespacedPolicyName[] =>
+  readonly listSensitivePolicies = memoise((namespace: string): readonly NamespacedPolicyName[] =>
     [...this.#ruleTargets.keys()].filter((key) => getPolicyNamespace(key) === namespace),
   );
 
-  leads({ token, identity }: SimulatedVaultToken): boolean {
+  mayReachSensitiveEndpoint({ token, identity }: SimulatedVaultToken): boolean {
     return [token, identity].some((keys) =>
       keys.some((key) => this.#ruleTargets.has(key) || getPolicyName(key) === 'root'),
     );
@@ -196,7 +196,7 @@ export class PolicyEvaluator {
   }
 
   #evaluation(credential: SimulatedVaultToken): Evaluation {
-    if (!this.leads(credential)) return { findings: [], isRestricted: false };
+    if (!this.mayReachSensitiveEndpoint(credential)) return { findings: [], isRestricted: false };
     const key = this.keyOf(credential);
     const evaluation = this.#evaluations.get(key) ?? this.#evaluate(credential);
     this.#evaluations.set(key, evaluation);
@@ -206,7 +206,10 @@ export class PolicyEvaluator {
   /** Returns the tokens that a role issues, limited to those that may reach a sensitive endpoint. */
   readonly logins = memoise((role: NamespacedRole): TokensIssuedByRole => {
     const { own, known } = listTokensIssuedByRole(this.#model, this, role);
-    return { own: own.filter((one) => this.leads(one)), known: known.filter((one) => this.leads(one)) };
+    return {
+      own: own.filter((one) => this.mayReachSensitiveEndpoint(one)),
+      known: known.filter((one) => this.mayReachSensitiveEndpoint(one)),
+    };
   });
 
   /** Returns all tokens from `logins`, for a client that can log in as any identity that the role admits. */
@@ -216,7 +219,7 @@ export class PolicyEvaluator {
   }
 
   /** Filters the policies to those with any rule, including a deny, for a sensitive endpoint. */
-  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
+  filterRelevantPolicies(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
     return keys.filter((key) => this.#relevantPolicies.has(key) || getPolicyName(key) === 'root');
   }
 

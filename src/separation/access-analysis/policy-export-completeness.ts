@@ -121,7 +121,7 @@ function findPartialExportGaps(model: ClusterAccessModel, topology: WalletTopolo
       what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
-    ...model.strange.map(({ key, why }): SeparationProofGap => ({
+    ...model.invalidPolicies.map(({ key, why }): SeparationProofGap => ({
       code: 'policy-strange',
       cluster,
       what: `policy ${getPolicyName(key)} is not valid: ${why}`,

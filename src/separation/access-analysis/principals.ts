@@ -69,7 +69,7 @@ export function listPrincipals(
   return all.filter(
     (one) =>
       one.kind === 'root' ||
-      listPrincipalPolicies(one).some((key) => evaluator.matters(key)) ||
+      listPrincipalPolicies(one).some((key) => evaluator.mayGrantSensitiveAccess(key)) ||
       listSudoPaths(model, one).length > 0,
   );
 }

@@ -186,7 +186,9 @@ function namespaceTargets(model: ClusterAccessModel, namespace: string): readonl
   const pattern = (path: string): ApiPathPattern => parseApiPathPattern(namespace + path);
   const policyNames = exported.policies.map(({ name }) => name);
   // A principal can hold a policy that does not exist yet, and creating that policy grants its rules.
-  const heldNames = [...model.held].filter((key) => getPolicyNamespace(key) === namespace).map(getPolicyName);
+  const assignedNames = [...model.assignedPolicies]
+    .filter((key) => getPolicyNamespace(key) === namespace)
+    .map(getPolicyName);
   const writes = (name: string): SensitiveEndpointEffect | undefined =>
     IMMUTABLE_POLICIES.has(name.toLowerCase()) ? undefined : { kind: 'writes', namespace, name };
   // Unlike the other ways to write a policy, a patch requires that it exists.
@@ -206,7 +208,7 @@ function namespaceTargets(model: ClusterAccessModel, namespace: string): readonl
       path: pattern(path),
       bits: WRITE_BITS,
       parameters: ['policy', 'rules'],
-      names: [...new Set([...policyNames, ...heldNames])].flatMap((name) =>
+      names: [...new Set([...policyNames, ...assignedNames])].flatMap((name) =>
         listPolicyCaseVariants(name, model.export.flavour),
       ),
       effect: writes,

@@ -21,7 +21,7 @@ interface PrincipalPath {
 interface WalletEvaluation {
   readonly breaches: readonly { readonly breach: ShareSeparationBreach; readonly person: PersonWithPrincipals }[];
   /** False if there were too many principals to check every combination that may have one owner. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /**
@@ -55,7 +55,7 @@ export function findThresholdBreaches(wallet: WalletShareLayout, people: Princip
       } as const,
     };
   });
-  return { breaches: [...readBreaches, ...destroyBreaches], isWhole: readers.isWhole && destroyers.isWhole };
+  return { breaches: [...readBreaches, ...destroyBreaches], isComplete: readers.isComplete && destroyers.isComplete };
 }
 
 const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy'];

@@ -15,9 +15,9 @@ import {
 
 /** The part of `PolicyEvaluator` that reports which policies are relevant. */
 interface PolicyRelevance {
-  matters(key: NamespacedPolicyName): boolean;
+  mayGrantSensitiveAccess(key: NamespacedPolicyName): boolean;
   dependsOnHolder(key: NamespacedPolicyName): boolean;
-  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[];
+  filterRelevantPolicies(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[];
   searchKey(credential: SimulatedVaultToken): string;
 }
 
@@ -60,7 +60,7 @@ export function listTokensIssuedByRole(
   }
   const known = model
     .entitiesAt(accessor)
-    .filter(({ policies }) => dependsOnEntity || policies.some((key) => relevance.matters(key)))
+    .filter(({ policies }) => dependsOnEntity || policies.some((key) => relevance.mayGrantSensitiveAccess(key)))
     .filter(({ entity }) => !entity.disabled && canUseRole(entity, role));
   return { own: [newEntityToken], known: known.map(tokenFor) };
 }
@@ -121,12 +121,12 @@ export function listEntityLoginTokens(
 ): readonly SimulatedVaultToken[] {
   const { entity, policies } = resolved;
   if (entity.disabled) return [];
-  const hasRelevantPolicy = policies.some((key) => relevance.matters(key));
+  const hasRelevantPolicy = policies.some((key) => relevance.mayGrantSensitiveAccess(key));
   const tokens = new Map<string, SimulatedVaultToken>();
   for (const { mountAccessor: accessor, name, metadata } of entity.aliases) {
     for (const role of model.openRolesAt(accessor)) {
       if (skippedRoles.has(role) || !canUseRole(entity, role)) continue;
-      const token = relevance.speaking(rolePolicies(model, role));
+      const token = relevance.filterRelevantPolicies(rolePolicies(model, role));
       // A role's own grants are attributed to the role, and only to the entities that are known to have used it.
       const isUsed = metadata['role'] === role.name;
       if (!isUsed && !hasRelevantPolicy && !token.some((key) => relevance.dependsOnHolder(key))) continue;

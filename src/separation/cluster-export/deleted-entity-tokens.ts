@@ -5,7 +5,7 @@ interface EntitySnapshot {
   readonly earlier: ReadonlySet<string>;
   readonly entities: readonly ExportedEntity[];
   /** Whether `entities` contains all entities that the cluster had at that time. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /**
@@ -17,10 +17,10 @@ interface EntitySnapshot {
  */
 export function omitTokensOfDeletedEntities(
   tokens: readonly ExportedTokenMetadata[],
-  { earlier, entities, isWhole }: EntitySnapshot,
+  { earlier, entities, isComplete }: EntitySnapshot,
 ): ExportedTokenMetadata[] {
   const entityIds = new Set(entities.flatMap(({ id, merged }) => [id, ...merged]));
   return tokens.filter(
-    ({ accessor, entity }) => !isWhole || entity === undefined || entityIds.has(entity) || !earlier.has(accessor),
+    ({ accessor, entity }) => !isComplete || entity === undefined || entityIds.has(entity) || !earlier.has(accessor),
   );
 }

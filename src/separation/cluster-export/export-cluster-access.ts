@@ -83,7 +83,7 @@ export async function exportClusterAccess(session: PeerSession, options: ReadOpt
     tokens: omitTokensOfDeletedEntities(tokens, {
       earlier,
       entities: namespaces.flatMap(({ entities }) => entities),
-      isWhole: scope === '' && sawAllEntities(reader),
+      isComplete: scope === '' && sawAllEntities(reader),
     }),
     unread: [...reader.unread].sort(compareByPath),
   };
@@ -268,7 +268,7 @@ async function readTokens(reader: ClusterExportReader, namespace: string): Promi
   const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
     const path = writePath('tokenLookupAccessor');
-    const response = await reader.look(namespace, path, { accessor }, 'invalid accessor');
+    const response = await reader.lookUp(namespace, path, { accessor }, 'invalid accessor');
     if (response === undefined) return undefined;
     const meta = getStringMapField(response, 'meta');
     const role = getStringField(response, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');

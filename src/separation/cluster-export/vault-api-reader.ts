@@ -73,7 +73,7 @@ export class ClusterExportReader {
   }
 
   /** Sends a read-only POST. `gone` is the server's error text for an item that no longer exists. */
-  async look(namespace: string, path: string, body: object, gone: string): Promise<ResponseData | undefined> {
+  async lookUp(namespace: string, path: string, body: object, gone: string): Promise<ResponseData | undefined> {
     return this.#request(namespace, path, {}, { body, gone });
   }
 

@@ -30,7 +30,7 @@ export interface ParsedPolicyRule {
   readonly bits: number;
   readonly line: number | undefined;
   /** The time after which the rule no longer applies, in Unix milliseconds. */
-  readonly expires?: number;
+  readonly expiresAtMs?: number;
   readonly allowed?: ParameterConstraints;
   readonly denied?: ParameterConstraints;
   readonly required?: readonly string[];
@@ -123,12 +123,12 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
     : body.entries
         .filter(({ keys }) => keys[0] === 'required_parameters')
         .flatMap((entry) => parseStringList(name, entry));
-  const expires = parseExpiration(name, body);
+  const expiresAtMs = parseExpiration(name, body);
   return {
     path: path.startsWith('/') ? path.slice(1) : path,
     bits,
     line,
-    ...omitUndefined({ expires, allowed, denied }),
+    ...omitUndefined({ expiresAtMs, allowed, denied }),
     ...(required.length === 0 ? {} : { required: required.map((one) => one.toLowerCase()) }),
   };
 }

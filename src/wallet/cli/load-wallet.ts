@@ -18,7 +18,7 @@ import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 export interface WalletWithConfig {
   readonly wallet: Wallet;
   /** The known locations of the nodes' shares, by node. */
-  readonly places: ReadonlyMap<string, ShareLocation>;
+  readonly shareLocations: ReadonlyMap<string, ShareLocation>;
   /** The pinned root certificates for TLS between the nodes, by node. */
   readonly tlsRoots: ReadonlyMap<string, string>;
   /** The wallet's section of quorate.yaml. Absent if the wallet is defined by options and environment variables. */
@@ -90,7 +90,7 @@ export async function loadConfiguredWallet(
   };
   sharedBy();
   assertDistinctShareLocations(name, walletConfig, clusters);
-  const places = new Map(
+  const shareLocations = new Map(
     Object.entries(walletConfig.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, ShareLocation] => {
       const clusterId = clusters[cluster]?.['cluster-id'];
       return [node, { choice: { cluster }, mount, ...omitUndefined({ namespace, clusterId, auth }) }];
@@ -102,7 +102,13 @@ export async function loadConfiguredWallet(
     ),
   );
   const { buildWalletFromConfig } = await import('../shares/wallet-from-config.ts');
-  return { wallet: buildWalletFromConfig(name, walletConfig), places, tlsRoots, config: walletConfig, sharedBy };
+  return {
+    wallet: buildWalletFromConfig(name, walletConfig),
+    shareLocations,
+    tlsRoots,
+    config: walletConfig,
+    sharedBy,
+  };
 }
 
 export function resolveMpcNodeHomeFolder(context: CommandContext, home: string | undefined): string {
@@ -113,8 +119,8 @@ export function resolveMpcNodeHomeFolder(context: CommandContext, home: string |
  * Returns the location of a node's share.
  * @throws QuorateError `usage` (no such node).
  */
-export function getShareLocation({ wallet, places }: WalletWithConfig, node: string): ShareLocation {
-  const location = places.get(node);
+export function getShareLocation({ wallet, shareLocations }: WalletWithConfig, node: string): ShareLocation {
+  const location = shareLocations.get(node);
   if (location !== undefined) return location;
   throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
     hint: `Nodes of this wallet: ${[...wallet.nodes.keys()].join(', ')}.`,

@@ -11,7 +11,7 @@ import type { NodeShareStore } from './mpc-node-types.ts';
 export interface MpcNodeKvStoreConnection {
   readonly node: string;
   readonly store?: Pick<NodeShareStore, 'statements' | 'publish' | 'envelopes'>;
-  readonly fault?: Error;
+  readonly connectionError?: Error;
 }
 
 /** The merged statements of all KV stores that could be read. */
@@ -21,7 +21,7 @@ export interface CollectedSignedStatements {
   readonly lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
   /** The number of statements that each store lacks; undefined for a store that was not read. */
   readonly lacks: ReadonlyMap<string, number | undefined>;
-  readonly faults: ReadonlyMap<string, Error>;
+  readonly storeErrors: ReadonlyMap<string, Error>;
 }
 
 /** Reads and merges the statements of all KV stores. They contain no secrets. */
@@ -29,18 +29,18 @@ export async function collectSignedStatements(
   wallet: Wallet,
   connections: readonly MpcNodeKvStoreConnection[],
 ): Promise<CollectedSignedStatements> {
-  const faults = new Map<string, Error>();
+  const storeErrors = new Map<string, Error>();
   const lists = new Map<string, readonly PublishedEpochStatement[]>();
   await Promise.all(
-    connections.map(async ({ node, store, fault }) => {
+    connections.map(async ({ node, store, connectionError }) => {
       if (store === undefined) {
-        faults.set(node, fault ?? new Error(`${node}'s KV store is unreachable`));
+        storeErrors.set(node, connectionError ?? new Error(`${node}'s KV store is unreachable`));
         return;
       }
       try {
         lists.set(node, await store.statements());
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error(`cannot read ${node}'s KV store`));
+        storeErrors.set(node, error instanceof Error ? error : new Error(`cannot read ${node}'s KV store`));
       }
     }),
   );
@@ -56,7 +56,7 @@ export async function collectSignedStatements(
       ];
     }),
   );
-  return { statements, lists, lacks, faults };
+  return { statements, lists, lacks, storeErrors };
 }
 
 /**
@@ -109,19 +109,19 @@ export async function syncSignedStatements(
 ): Promise<CollectedSignedStatements & { readonly carried: number }> {
   const collected = await collectSignedStatements(wallet, connections);
   await check?.(collected.statements);
-  const faults = new Map(collected.faults);
+  const storeErrors = new Map(collected.storeErrors);
   let carried = 0;
   await Promise.all(
     connections.map(async ({ node, store }) => {
       const missingCount = collected.lacks.get(node) ?? 0;
-      if (store === undefined || faults.has(node) || missingCount === 0) return;
+      if (store === undefined || storeErrors.has(node) || missingCount === 0) return;
       try {
         await store.publish(selectSignedStatementsToCopy(node, collected.statements));
         carried += missingCount;
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error(`cannot write to ${node}'s KV store`));
+        storeErrors.set(node, error instanceof Error ? error : new Error(`cannot write to ${node}'s KV store`));
       }
     }),
   );
-  return { ...collected, faults, carried };
+  return { ...collected, storeErrors, carried };
 }

@@ -13,7 +13,7 @@ const alice: ExportedEntity = {
 const tokens = [token('own', 'alice'), token('merged', 'allison'), token('nobody'), token('refused', 'deleted')];
 const earlier = new Set(tokens.map(({ accessor }) => accessor));
 const left = (given: Partial<Parameters<typeof omitTokensOfDeletedEntities>[1]>): readonly string[] =>
-  omitTokensOfDeletedEntities(tokens, { earlier, entities: [alice], isWhole: true, ...given }).map(
+  omitTokensOfDeletedEntities(tokens, { earlier, entities: [alice], isComplete: true, ...given }).map(
     ({ accessor }) => accessor,
   );
 
@@ -22,6 +22,6 @@ it('leaves out a token whose entity is deleted, and no other', () => {
 });
 
 it('keeps one whose entity may only be out of sight, or newer than what was read', () => {
-  expect(left({ isWhole: false })).toContain('refused');
+  expect(left({ isComplete: false })).toContain('refused');
   expect(left({ earlier: new Set(['own']) })).toContain('refused');
 });

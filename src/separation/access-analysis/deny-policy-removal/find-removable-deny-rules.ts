@@ -29,7 +29,7 @@ interface RestrictedCredential {
   readonly open: TokenWithEscalationSteps;
   routes?: readonly PolicyAttachmentRoute[];
   /** The number of its links that were breakable when it was last reduced. */
-  breakable: number;
+  breakableLinkCount: number;
 }
 
 /**
@@ -59,7 +59,7 @@ export class DenyRuleBypassSearch {
     const { credential } = open;
     if (this.#evaluator.isEditor(credential)) this.addEditor(open);
     if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
-    this.#restricted.push({ open, breakable: 0 });
+    this.#restricted.push({ open, breakableLinkCount: 0 });
     this.#hasChanged = true;
   }
 
@@ -88,9 +88,9 @@ export class DenyRuleBypassSearch {
     for (const entry of this.#restricted) {
       const { credential, trail } = entry.open;
       entry.routes ??= this.#listRelevantRoutes(credential);
-      const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
-      if (breakable === entry.breakable) continue;
-      entry.breakable = breakable;
+      const breakableLinkCount = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
+      if (breakableLinkCount === entry.breakableLinkCount) continue;
+      entry.breakableLinkCount = breakableLinkCount;
       for (const reduced of listTokensAfterPolicyRemoval(this.#model, credential, entry.routes, canBreak)) {
         this.#reduced.add(reduced.credential);
         yield {
@@ -104,7 +104,7 @@ export class DenyRuleBypassSearch {
   #listRelevantRoutes(credential: SimulatedVaultToken): readonly PolicyAttachmentRoute[] {
     const usesTemplates = this.#evaluator.usesTemplates(credential);
     return listPolicyAttachmentRoutes(this.#model, credential).filter(({ kind, id }) =>
-      kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
+      kind === 'token' || kind === 'identity' ? this.#evaluator.filterRelevantPolicies([id]).length > 0 : usesTemplates,
     );
   }
 

@@ -70,8 +70,10 @@ export function listPolicyAttachmentRoutes(
         ]
       : []),
     ...memberships
-      .filter(({ placed }) => buildNamespacedPolicyNames(placed.namespace, placed.group.policies).includes(key))
-      .map(({ placed, links }) => [buildLinkToGroupPolicy(placed, key), ...links]),
+      .filter(({ namespacedGroup }) =>
+        buildNamespacedPolicyNames(namespacedGroup.namespace, namespacedGroup.group.policies).includes(key),
+      )
+      .map(({ namespacedGroup, links }) => [buildLinkToGroupPolicy(namespacedGroup, key), ...links]),
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
@@ -83,10 +85,10 @@ export function listPolicyAttachmentRoutes(
   return [
     ...policies,
     { kind: 'entity', id: resolvedEntity.entity.id, links: login },
-    ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
+    ...memberships.map(({ namespacedGroup, links }): PolicyAttachmentRoute => ({
       kind: 'group',
-      id: placed.group.id,
-      links: [...links, buildLinkToGroupMetadata(placed)],
+      id: namespacedGroup.group.id,
+      links: [...links, buildLinkToGroupMetadata(namespacedGroup)],
     })),
     ...resolvedEntity.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
@@ -97,7 +99,7 @@ export function listPolicyAttachmentRoutes(
 }
 
 interface Membership {
-  readonly placed: NamespacedGroup;
+  readonly namespacedGroup: NamespacedGroup;
   readonly links: readonly RemovablePolicyAttachment[];
 }
 
@@ -108,23 +110,29 @@ function listMemberships(
   login: readonly RemovablePolicyAttachment[],
 ): readonly Membership[] {
   const listWithAncestors = (
-    placed: NamespacedGroup,
+    namespacedGroup: NamespacedGroup,
     links: readonly RemovablePolicyAttachment[],
     descendants: readonly NamespacedGroup[],
   ): readonly Membership[] => [
-    { placed, links },
+    { namespacedGroup, links },
     ...model
-      .parentGroups(placed.group.id)
-      .filter((parent) => parent !== placed && !descendants.includes(parent))
+      .parentGroups(namespacedGroup.group.id)
+      .filter((parent) => parent !== namespacedGroup && !descendants.includes(parent))
       .flatMap((parent) =>
-        listWithAncestors(parent, [buildLinkToParentGroup(placed, parent), ...links], [...descendants, placed]),
+        listWithAncestors(
+          parent,
+          [buildLinkToParentGroup(namespacedGroup, parent), ...links],
+          [...descendants, namespacedGroup],
+        ),
       ),
   ];
   const direct = [
     ...(entity === undefined ? [] : model.directGroups(entity.entity.id)),
-    ...model.groups.filter((placed) => placed.group.id === group),
+    ...model.groups.filter((namespacedGroup) => namespacedGroup.group.id === group),
   ];
-  return direct.flatMap((placed) => listWithAncestors(placed, [buildLinkToGroup(model, placed), ...login], []));
+  return direct.flatMap((namespacedGroup) =>
+    listWithAncestors(namespacedGroup, [buildLinkToGroup(model, namespacedGroup), ...login], []),
+  );
 }
 
 function listRoleChains(

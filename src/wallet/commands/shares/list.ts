@@ -48,13 +48,13 @@ export const command = defineCommand({
       throw new QuorateError('usage', 'quorate.yaml defines no wallets', { hint: 'Define a wallet under "wallets:".' });
     }
     const getSession = createOperatorSessionCache(context);
-    const storeErrors: Error[] = [];
+    const allStoreErrors: Error[] = [];
     const errorLines: string[] = [];
     const summariseWallet = async (name: string): Promise<WalletSummary> => {
       const loadedWallet = await loadConfiguredWallet(context, name, values);
       const { reached, shared } = await connectToNodeKvStores(context, loadedWallet, getSession);
       const collected = await collectSignedStatements(loadedWallet.wallet, reached);
-      const { statements, faults } = collected;
+      const { statements, storeErrors } = collected;
       const anomalies = findKvStoreAnomalies(loadedWallet.wallet, collected);
       const { committed, next, settled, advice } = computeWalletStatus(
         loadedWallet.wallet,
@@ -62,9 +62,9 @@ export const command = defineCommand({
         anomalies,
       );
       const { threshold, nodes } = loadedWallet.wallet;
-      storeErrors.push(...faults.values());
+      allStoreErrors.push(...storeErrors.values());
       errorLines.push(
-        ...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s KV store: ${message}`),
+        ...[...storeErrors].map(([node, { message }]) => `${name}: cannot read ${node}'s KV store: ${message}`),
       );
       const walletFields = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
       const statusFields = {
@@ -73,7 +73,7 @@ export const command = defineCommand({
         ...omitUndefined({ next }),
         advice: [...new Set(advice.map(({ code }) => code))],
       };
-      return { ...walletFields, ...statusFields, away: [...faults.keys()], sharedRoot: shared };
+      return { ...walletFields, ...statusFields, away: [...storeErrors.keys()], sharedRoot: shared };
     };
     const summaries: WalletSummary[] = [];
     for (let offset = 0; offset < wallets.length; offset += MAX_CONCURRENT_WALLETS) {
@@ -88,7 +88,7 @@ export const command = defineCommand({
         formatSharedClusterWarnings(sharedRoot).map((line) => `${wallet}: ${line}`),
       ),
     ]);
-    return getExitStatusForKvStoreErrors(storeErrors);
+    return getExitStatusForKvStoreErrors(allStoreErrors);
   },
 });
 

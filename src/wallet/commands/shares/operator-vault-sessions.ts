@@ -19,7 +19,7 @@ interface Stores {
 }
 
 /**
- * Connects to all nodes' KV stores as an operator. A failed connection has its error in `fault`.
+ * Connects to all nodes' KV stores as an operator. A failed connection has its error in `connectionError`.
  * @throws QuorateError `policy` if nodes share a cluster without `accept-shared-root`.
  */
 export async function connectToNodeKvStores(
@@ -43,7 +43,7 @@ export async function connectToNodeKvStores(
           ),
         };
       } catch (error) {
-        if (isQuorateError(error) && error.code !== 'cancelled') return { node, fault: error };
+        if (isQuorateError(error) && error.code !== 'cancelled') return { node, connectionError: error };
         throw error;
       }
     }),

@@ -121,7 +121,7 @@ async function copyStatements(
       reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
       if (status.committed < targetEpoch)
         context.output.warn('the MPC nodes did not all approve new key shares before --wait expired');
-      if (collected.faults.size > 0) return getExitStatusForKvStoreErrors([...collected.faults.values()]);
+      if (collected.storeErrors.size > 0) return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
     if (previousStatements === undefined) context.output.say('waiting for the nodes');

@@ -105,11 +105,11 @@ export const command = defineCommand({
  */
 async function findLastEpoch(context: CommandContext, loadedWallet: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = loadedWallet;
-  const { statements, faults } = await collectSignedStatements(
+  const { statements, storeErrors } = await collectSignedStatements(
     wallet,
     (await connectToNodeKvStores(context, loadedWallet)).reached,
   );
-  for (const [otherNode, { message }] of faults) {
+  for (const [otherNode, { message }] of storeErrors) {
     if (otherNode === node) continue;
     throw new QuorateError('server-unreachable', `cannot read ${otherNode}'s KV store: ${message}`, {
       hint: `quorate reads ${otherNode}'s KV store to find the last epoch (version of the key shares) that the old key signed. If the store is permanently lost, set --last-epoch to the last backup's epoch.`,

@@ -29,7 +29,7 @@ export function reportWalletStatus(
   extraFields: object = {},
 ): void {
   const { wallet, config } = loadedWallet;
-  const { lacks, faults } = collected;
+  const { lacks, storeErrors } = collected;
   const walletState = computeWalletState(wallet, collected.statements);
   const anomalies = findKvStoreAnomalies(wallet, collected);
   const status = computeWalletStatus(wallet, walletState, anomalies);
@@ -43,7 +43,7 @@ export function reportWalletStatus(
   const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations);
   const nodes = status.nodes.map((one) => ({
     ...one,
-    ...(faults.has(one.node) ? { fault: faults.get(one.node) } : { lacks: lacks.get(one.node) }),
+    ...(storeErrors.has(one.node) ? { fault: storeErrors.get(one.node) } : { lacks: lacks.get(one.node) }),
   }));
   context.output.result(
     { wallet: wallet.name, ...status, nodes, survival, ...extraFields, sharedRoot: sharedClusters },
@@ -75,17 +75,21 @@ const COLUMNS = [
 ] as const;
 
 /** Renders the table of nodes. Omits empty optional columns, to keep it narrow. */
-function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedSignedStatements, width: number): string[] {
+function nodeLines(
+  { nodes }: WalletStatus,
+  { lacks, storeErrors }: CollectedSignedStatements,
+  width: number,
+): string[] {
   const columns = COLUMNS.filter(([, key], index) => index < 3 || nodes.some((one) => one[key].length > 0));
   const describeStore = (node: string): string => {
     const missing = lacks.get(node) ?? 0;
-    if (faults.has(node)) return 'not read';
+    if (storeErrors.has(node)) return 'not read';
     return missing === 0 ? 'up to date' : `lacks ${formatCount(missing, 'statement', 'statements')}`;
   };
   const rows = nodes.map((one) => [one.node, ...columns.map(([, key]) => one[key].join(' ')), describeStore(one.node)]);
   return [
     ...formatTableToWidth(rows, ['node', ...columns.map(([title]) => title), 'store'], width),
-    ...[...faults].flatMap(([node, { message }]) => wrapLines(`${node}: ${message}`)),
+    ...[...storeErrors].flatMap(([node, { message }]) => wrapLines(`${node}: ${message}`)),
   ];
 }
 

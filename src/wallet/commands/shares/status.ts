@@ -31,7 +31,7 @@ export const command = defineCommand({
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(collected.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);
-      const unreadNodes = [...collected.faults.keys()];
+      const unreadNodes = [...collected.storeErrors.keys()];
       if (unreadNodes.length > 0) {
         context.output.warn(
           `the export has no data from the KV store of ${unreadNodes.join(', ')}: to boot from this file, an MPC node needs the data of all other nodes`,
@@ -39,6 +39,6 @@ export const command = defineCommand({
       }
     }
     reportWalletStatus(context, loadedWallet, collected, shared);
-    return getExitStatusForKvStoreErrors([...collected.faults.values()]);
+    return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);
   },
 });

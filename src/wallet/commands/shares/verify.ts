@@ -95,12 +95,16 @@ function report(
   );
 }
 
-async function readStoreContents({ node, store, fault }: MpcNodeKvStoreConnection): Promise<MpcNodeKvStoreContents> {
+async function readStoreContents({
+  node,
+  store,
+  connectionError,
+}: MpcNodeKvStoreConnection): Promise<MpcNodeKvStoreContents> {
   if (store === undefined) {
-    const connectionError = isQuorateError(fault)
-      ? fault
+    const error = isQuorateError(connectionError)
+      ? connectionError
       : new QuorateError('server-unreachable', 'the server is unreachable');
-    return { node, statements: connectionError, envelopes: connectionError };
+    return { node, statements: error, envelopes: error };
   }
   const [statements, envelopes] = await Promise.all([
     catchStoreError(store.statements()),

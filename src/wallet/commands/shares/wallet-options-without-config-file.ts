@@ -111,7 +111,7 @@ function parseInlineWallet(
   );
   return {
     wallet: { name, threshold, nodes, ...readSafeguardsFromEnv(env) },
-    places: new Map([[node, location]]),
+    shareLocations: new Map([[node, location]]),
     tlsRoots,
     sharedBy: () => [],
   };

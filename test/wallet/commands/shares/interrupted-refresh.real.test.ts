@@ -91,7 +91,7 @@ describe('the stores of a wallet', () => {
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
-        expect((await syncSignedStatements(wallet, reached)).faults).toEqual(new Map());
+        expect((await syncSignedStatements(wallet, reached)).storeErrors).toEqual(new Map());
         for (const node of nodes) {
           expect((await runNextRefreshStep(wallet, node)).did).toBe(did);
           if (did === 'acknowledged' && epoch > 1) await confirmEpoch(wallet, node, decision);

@@ -6,7 +6,7 @@ import type { CommandContext } from '../../../../src/cli/command-context.ts';
 /** A wallet whose nodes keep their shares on these clusters. */
 const walletOn = (...clusters: readonly string[]): WalletWithConfig => ({
   wallet: { name: 'treasury', threshold: 2, nodes: new Map() },
-  places: new Map(clusters.map((cluster, at) => [`node-${at}`, { choice: { cluster }, mount: 'mpc' }])),
+  shareLocations: new Map(clusters.map((cluster, at) => [`node-${at}`, { choice: { cluster }, mount: 'mpc' }])),
   tlsRoots: new Map(),
   sharedBy: () => [],
 });
@@ -24,6 +24,6 @@ it('an operator logs in once at each cluster, however many wallets and nodes the
   } as unknown as CommandContext;
   const loginAt = createOperatorSessionCache(context);
   const wallets = Array.from({ length: 50 }, () => walletOn('eu', 'us', 'eu'));
-  await Promise.all(wallets.flatMap((known) => [...known.places.keys()].map((node) => loginAt(known, node))));
+  await Promise.all(wallets.flatMap((known) => [...known.shareLocations.keys()].map((node) => loginAt(known, node))));
   expect(logins).toBe(2);
 });
