@@ -20,7 +20,7 @@ function proved(change: (pair: Pair) => void, login?: NodeShareLocation['login']
     who: breaches.map(({ who }) => who),
     fixes: breaches.map(({ mend }) => mend),
     steps: breaches.flatMap(({ ways }) => ways.flatMap(({ steps }) => steps.map(({ text }) => text))),
-    doubts: doubts.filter(({ code }) => code !== 'custodians-unknown').map(({ what }) => what),
+    doubts: doubts.filter(({ code }) => code !== 'custodians-unknown').map(({ code, what }) => `${code}: ${what}`),
   };
 }
 
@@ -147,7 +147,7 @@ it('does not pass over certificates that another cluster issues', () => {
       eu.namespace('').mounts.push({ path: 'pki/', type: 'pki', accessor: 'p', options: {}, signs });
       us.role('cert', 'node', ['reader'], { bound: { authority: ['key:a'], allowed_names: ['node'] } });
     }).doubts;
-  expect(doubts(['key:a'])).toEqual(['cert node may accept certificates issued at pki/ on eu']);
+  expect(doubts(['key:a'])).toEqual([expect.stringMatching(/^logins-uncertain: cert node .* pki\/ on eu$/)]);
   expect(doubts(['key:b'])).toEqual([]);
 });
 
@@ -189,10 +189,7 @@ describe('one job by roles with other claims', () => {
       },
       { mount: 'jwt', role: 'node' },
     );
-    expect([who, doubts]).toEqual([
-      [],
-      ["the policy export of us does not record which JWT issuers the nodes' auth methods trust"],
-    ]);
+    expect([who, doubts]).toEqual([[], [expect.stringMatching(/^export-partial: .* us .*JWT issuers/)]]);
   });
 
   it('is a node that gets at the share of another, where both clusters trust one issuer', () => {
@@ -250,5 +247,5 @@ it('says of an export of the first version what it leaves out, and takes it for 
     us.namespace('').mounts.push({ path: 'pki/', type: 'pki', accessor: 'p', options: {} });
     us.role('cert', 'node', ['reader']);
   });
-  expect(doubts).toEqual([expect.stringContaining('which CAs the cert auth method trusts')]);
+  expect(doubts).toEqual([expect.stringMatching(/^export-partial: .* us .*which CAs/)]);
 });

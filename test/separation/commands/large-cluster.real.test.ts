@@ -6,7 +6,7 @@ import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { serverVariable } from '../../support/server.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
-import { type Ended, quorate } from '../../support/quorate.ts';
+import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
 import { sessionAt } from '../../support/session.ts';
 
 /** More than are asked for at once, told of at once, or compared in one request. */
@@ -98,6 +98,10 @@ describe('a cluster of many people', () => {
     expect(secondEngine).toBeUndefined();
     expect(notes).toContainEqual({ code: 'server-not-asked', what: expect.stringContaining('2.0.0') as string });
     const asked = await run('separation', 'prove', file, '--unsigned', '--check-with-server');
-    expect([asked.status, asked.stderr]).toEqual([2, expect.stringContaining('2.0.0') as string]);
+    expect([asked.status, errorCode(asked), asked.stderr]).toEqual([
+      2,
+      'server-unsupported',
+      expect.stringContaining('2.0.0') as string,
+    ]);
   });
 });

@@ -159,7 +159,8 @@ describe('readHandover', () => {
 
   it('explains that the program was not started by node boot', async () => {
     const { stderr } = await runProgram(scriptArgv('readHandover()'));
-    expect(stderr).toContain('NodeError: the program was not started by quorate node boot');
+    expect(stderr).toContain("code: 'handover-missing'");
+    expect(stderr).toMatch(/NodeError: .*not started by quorate node boot/);
   });
 
   it("leaves Node's own descriptor open when only the variable was inherited", async () => {
@@ -195,7 +196,8 @@ describe('writeShare', () => {
 
   it('fails when the reader has exited', async () => {
     const { stderr } = await runProgram(['sh', '-c', '"$@" | true', 'sh', ...scriptArgv(writeScript(LARGEST_SHARE))]);
-    expect(stderr).toContain('NodeError: cannot write the share to standard output (EPIPE)');
+    expect(stderr).toContain("code: 'output-failed'");
+    expect(stderr).toMatch(/NodeError: .*\(EPIPE\)/);
   });
 
   it('refuses a terminal', async () => {

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { reseal, unsealAll } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { mountKv } from '../../../support/kv.ts';
-import { type Ended, startQuorate } from '../../../support/quorate.ts';
+import { type Ended, errorCode, startQuorate } from '../../../support/quorate.ts';
 import {
   asNode,
   bootHere,
@@ -76,7 +76,7 @@ describe('key shares of two nodes on two clusters', () => {
     expect((await step('north')).value).toMatchObject({ did: [], waitsFor: 'staging' });
     expect((await carry()).status).toBe(3);
     for (const name of NODES) expect((await step(name)).value).toMatchObject({ did: ['signed epoch 1'] });
-    expect((await boot('south')).stderr).toContain('no committed epoch');
+    expect(errorCode(await boot('south'))).toBe('epoch-uncommitted');
     await carry();
     for (const name of NODES) expect((await step(name)).value).toMatchObject({ did: ['acknowledged epoch 1'] });
     expect(await carry()).toMatchObject({ status: 0, value: { committed: 1, settled: true } });
@@ -142,7 +142,12 @@ describe('key shares of two nodes on two clusters', () => {
     const state = join(shared().folder, 'north/treasury.state.json');
     const old = (await statementsOf('north')).filter(({ text }) => !text.includes('"epoch":2'));
     await writeStatements('north', old);
-    expect(await boot('north')).toMatchObject({ status: 5, stderr: expect.stringContaining('rolled back') as string });
+    const stale = await boot('north');
+    expect([stale.status, errorCode(stale), stale.stderr]).toEqual([
+      5,
+      'epoch-stale',
+      expect.stringContaining('rolled back'),
+    ]);
     expect((await step('north')).status).toBe(5);
     await carry(); // what the other store knows comes back
     expect((await boot('north')).shares).toEqual([share('north', 2)]);
@@ -181,6 +186,7 @@ describe('key shares of two nodes on two clusters', () => {
     await ask('DELETE', 'data');
     const lost = await step('north');
     expect([lost.status, lost.stderr]).toEqual([5, expect.stringContaining('no share in its KV store for epoch 4')]);
+    expect(lost.stderr).toContain('share-undecryptable');
     await ask('POST', 'undelete', { versions });
     expect((await step('north')).status).toBe(0);
   });
@@ -210,7 +216,11 @@ describe('key shares of two nodes on two clusters', () => {
     await shared().describe({ nodes: SAME_LOGIN, clusters: { south }, wallet: { 'accept-shared-root': true } });
     const accepted = await shared().json(['shares', 'status', 'treasury']);
     await shared().describe({ nodes: SAME_LOGIN });
-    expect([refused.status, refused.stderr]).toEqual([1, expect.stringContaining('north and south')]);
+    expect([refused.status, errorCode(refused), refused.stderr]).toEqual([
+      1,
+      'policy',
+      expect.stringContaining('north and south'),
+    ]);
     expect(accepted.value).toMatchObject({ sharedRoot: [['north', 'south']] });
   });
 
@@ -222,14 +232,11 @@ describe('key shares of two nodes on two clusters', () => {
 
   it('go to no disk', async () => {
     // It is in memory on no machine, and nothing can be written there.
-    const { status, stderr } = await run(
-      'node',
-      'boot',
-      'treasury',
-      ...onNode('north'),
-      '--output',
-      '/proc/share.json',
-    );
-    expect([status, stderr]).toEqual([1, expect.stringContaining('/proc is on a disk')]);
+    const refused = await run('node', 'boot', 'treasury', ...onNode('north'), '--output', '/proc/share.json');
+    expect([refused.status, errorCode(refused), refused.stderr]).toEqual([
+      1,
+      'file-invalid',
+      expect.stringContaining('/proc is on a disk'),
+    ]);
   });
 });

@@ -139,7 +139,7 @@ describe('shares setup', () => {
     const unit = await run(['deploy', 'systemd', 'treasury', '--node', 'south', '--', '/bin/true']);
     expect(unit.stdout).toContain(`role-id=${String(at(body, 'data', 'role_id'))},`);
     const unknown = await run(['deploy', 'systemd', 'treasury', '--node', 'nowhere', '--', '/bin/true']);
-    expect(unknown.stderr).toContain('the wallet has no MPC node with that name');
+    expect([errorCode(unknown), unknown.stderr]).toEqual(['usage', expect.stringContaining('with that name')]);
     await write();
     expect((await setup('--yes')).status).toBe(0);
   });
