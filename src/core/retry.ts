@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { rethrowUnexpected, QuorateError } from './errors.ts';
+import { MAX_TIMER_MS } from './timer.ts';
 
 /** The source of time for retries and renewals. Tests replace it. */
 export interface Clock {
@@ -8,9 +9,6 @@ export interface Clock {
   /** Resolves after `ms`, or as soon as `signal` is aborted. May resolve early after 24 days. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
-
-/** Node fires longer timers immediately. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
   now: () => Date.now(),

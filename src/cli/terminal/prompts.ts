@@ -4,6 +4,7 @@ import type { createPromptModule } from 'inquirer';
 import { PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
+import { startTimer } from '../../core/timer.ts';
 import { createPasteReader, type PasteReader } from './paste-reader.ts';
 import { resolveUserEnteredPath, type ShellVariables } from './expand-path.ts';
 import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
@@ -52,9 +53,9 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       });
     }
     const { default: inquirer } = await import('inquirer');
-    const timeoutSignal = timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : undefined;
+    const timeout = new AbortController();
     const closeWatcher = watchForInputClose(stdin);
-    const abortSignals = [signal, timeoutSignal, closeWatcher.signal, options.signal].filter(
+    const abortSignals = [signal, timeout.signal, closeWatcher.signal, options.signal].filter(
       (one) => one !== undefined,
     );
     const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(abortSignals) });
@@ -63,13 +64,17 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     pasteReader?.stop();
     echoSuppressor.pause();
     closeWatcher.begin();
+    const abortPrompt = (): void => {
+      timeout.abort();
+    };
+    const cancelTimer = timeoutMs > 0 ? startTimer(abortPrompt, timeoutMs) : undefined;
     try {
       const answers: Record<string, unknown> = await prompt({ ...question, message, name: 'answer' } as never);
       return answers['answer'];
     } catch (error) {
       const name = error instanceof Error ? error.name : '';
       if (name === 'AbortPromptError' && !signal.aborted) options.signal?.throwIfAborted();
-      if (name === 'AbortPromptError' && timeoutSignal?.aborted === true && !signal.aborted) {
+      if (name === 'AbortPromptError' && timeout.signal.aborted && !signal.aborted) {
         throw new QuorateError('deadline-passed', `the prompt timed out after ${formatTimeout(timeoutMs)}`, {
           hint: 'Continue when the participants are present. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
         });
@@ -79,6 +84,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       }
       throw new QuorateError('bug', `the prompt failed: ${name}`);
     } finally {
+      cancelTimer?.();
       closeWatcher.stop();
       echoSuppressor.resume();
     }

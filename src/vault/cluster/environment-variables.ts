@@ -5,6 +5,7 @@ import { getVaultEnvVariableName } from './detect-vault-or-bao-cli.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { createContentAsPathError } from '../../core/files/file-errors.ts';
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
+import { MAX_TIMER_MS } from '../../core/timer.ts';
 import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
 import type { PeerSettings } from './peer-settings.ts';
 import type { Environment } from '../../core/programs/run.ts';
@@ -201,8 +202,7 @@ function parseDuration(text: string): number {
     totalMs += Number(amount) * (DURATION_UNITS_MS[unit] ?? 0);
     return '';
   });
-  // A timer takes at most 2^31-1 ms.
-  if (rest !== '' || totalMs < 1 || totalMs > 2_147_483_647) {
+  if (rest !== '' || totalMs < 1 || totalMs > MAX_TIMER_MS) {
     throw new QuorateError('usage', 'BAO_CLIENT_TIMEOUT or VAULT_CLIENT_TIMEOUT must be a duration such as 90s or 2m');
   }
   return Math.round(totalMs);

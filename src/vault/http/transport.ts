@@ -4,6 +4,7 @@ import { type ServerAddress, parseServerAddress } from './address.ts';
 import { type ConnectAbortOptions, toConnectionError, PeerHttpAgent } from './connection-pool.ts';
 import { concatBytes } from '../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { startTimer } from '../../core/timer.ts';
 import { POD_ERROR_HINTS } from '../kubernetes/error-hints.ts';
 import type { PortForwarder } from '../kubernetes/port-forward.ts';
 import type { UploadSource } from '../cluster/peer.ts';
@@ -95,7 +96,7 @@ export class HttpTransport {
     const onAbort = (): void => {
       stop(new QuorateError('cancelled', `the request to ${name} was cancelled`));
     };
-    const timer = setTimeout(
+    const cancelTimer = startTimer(
       () => {
         stop(
           new QuorateError('server-timeout', `${name} did not respond in time`, {
@@ -110,7 +111,7 @@ export class HttpTransport {
       if (request.signal?.aborted === true) onAbort();
       return await this.#requestWithRetry(request, controller.signal);
     } finally {
-      clearTimeout(timer);
+      cancelTimer();
       request.signal?.removeEventListener('abort', onAbort);
     }
   }

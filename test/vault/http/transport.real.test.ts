@@ -147,6 +147,17 @@ describe('faults', () => {
     expect(silent.connections()).toBe(2);
   });
 
+  it("do not include a timeout merely because the limit exceeds Node's longest timer", async () => {
+    const listener = await start((_seen, reply) => {
+      setTimeout(() => {
+        reply(200, SEAL_STATUS);
+      }, 50);
+    });
+    const peer = peerAt(listener.address);
+    expect((await peer.sealStatus({ timeout: 30 * 86_400_000 })).threshold).toBe(2);
+    peer.close();
+  });
+
   it('leave a lost init reply open, however it got lost', async () => {
     const request = { shares: 3, threshold: 2, recovery: false };
     const cut = await startRaw((socket) => {
