@@ -30,15 +30,30 @@ type ClaimValue = string | readonly string[];
 type Claims = Readonly<Record<string, ClaimValue>>;
 const listClaimValues = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
 
-/** The text before the owner's name in the `sub` claim of GitHub and GitLab. */
-const SUBJECT_PREFIXES = ['repo:', 'project_path:'];
+/** Claims of GitHub and GitLab that hold a name or an ID, or a path that starts with the owner's name. */
+const OWNER_JWT_CLAIMS = new Set([
+  ...['repository', 'repository_id', 'repository_owner', 'repository_owner_id', 'workflow_ref', 'job_workflow_ref'],
+  ...['actor', 'actor_id', 'enterprise', 'enterprise_id', 'user_login', 'user_id'],
+  ...['project_path', 'project_id', 'namespace_path', 'namespace_id'],
+  ...['job_project_path', 'job_project_id', 'job_namespace_path', 'job_namespace_id'],
+]);
+
+/** The text before the owner's name or ID in the `sub` claim of GitLab and GitHub, whose format can be customised. */
+const SUBJECT_PREFIXES = [
+  ...['repo:', 'project_path:'],
+  ...['repository_id:', 'repository_owner:', 'repository_owner_id:', 'job_workflow_ref:'],
+];
 
 /** Reports whether a claim's value has a `*` before the end of the owner's name, and so matches other owners. */
 function leavesOwnerOpen(name: string, value: string): boolean {
   const starIndex = value.indexOf('*');
   if (starIndex === -1) return false;
-  if (name !== 'sub') return starIndex === 0;
   const literal = value.slice(0, starIndex);
+  if (OWNER_JWT_CLAIMS.has(name)) return !literal.includes('/');
+  // GitLab puts its host name before the owner's name.
+  if (name === 'ci_config_ref_uri') return literal.split('/').length < 3;
+  // The format of other issuers' claims is unknown.
+  if (name !== 'sub') return literal === '';
   // GitHub can append `@` and an ID to the owner's name.
   return SUBJECT_PREFIXES.some((prefix) =>
     literal.startsWith(prefix) ? !/[/@:]/.test(literal.slice(prefix.length)) : prefix.startsWith(literal),
