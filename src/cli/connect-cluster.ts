@@ -130,6 +130,12 @@ async function selectCluster(
     ...chooseProxy(env),
     ...pickConnectionOptions(selection, cwd),
   };
+  // Otherwise the command would act on another server than the one that the user named.
+  if (selection.peer?.some((name) => name !== settings.name) === true) {
+    throw new QuorateError('cluster-unknown', `--peer does not name the server in ${envServer.variable}`, {
+      hint: 'To select a peer by name, use a cluster in quorate.yaml (see --config). Otherwise omit --peer, or use --address instead.',
+    });
+  }
   return { name: ADHOC_CLUSTER_NAME, policy, auth: unconfiguredAuth, peers: [connectPeer(settings)] };
 }
 

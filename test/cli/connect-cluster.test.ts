@@ -64,3 +64,19 @@ test('several addresses are the peers of one cluster, in that order', async () =
   const { peers } = await connectCluster({ address }, undefined, {}, '/');
   expect(peers.map(({ name }) => name)).toEqual(['a.example:8200', 'b.example']);
 });
+
+describe('--peer with a server in the environment', () => {
+  const env = { VAULT_ADDR: 'https://a:8200' };
+
+  it('is rejected if it names another server', async () => {
+    for (const peer of [['vault-2'], ['a:8200', 'vault-2']])
+      expect(await codeOf(connectCluster({ peer }, undefined, env, '/'))).toBe('cluster-unknown');
+    const selection = { cluster: 'server', peer: ['b'] };
+    expect(await codeOf(connectCluster(selection, await configOf({ one: ['b'] }), env, '/'))).toBe('cluster-unknown');
+  });
+
+  it('is accepted with the name that quorate prints for the server', async () => {
+    const { peers } = await connectCluster({ peer: ['a:8200'] }, undefined, env, '/');
+    expect(peers.map(({ name }) => name)).toEqual(['a:8200']);
+  });
+});
