@@ -21,6 +21,8 @@ export interface ServerSetupPlan {
 
 interface SetupRun {
   readonly targets: readonly ServerSetupPlan[];
+  /** The kinds of objects that `findStaleResourcesOrWarn` could not list, which the summary must name. */
+  readonly uncheckedKinds: readonly string[];
   /** Manual steps that are still needed, one per line. */
   readonly waiting?: readonly string[];
   /** Only compares. */
@@ -37,8 +39,12 @@ interface SetupRun {
   readonly details?: () => { readonly keys: object; readonly lines: readonly string[] };
 }
 
-/** The kinds of objects that each command could not search for, which its summary must name. */
-const uncheckedKinds = new WeakMap<CommandContext, ReadonlySet<string>>();
+/** The result of a search for leftovers. */
+export interface StaleResourceSearch<T> {
+  readonly found: readonly T[];
+  /** The kinds of objects that could not be listed. */
+  readonly uncheckedKinds: readonly string[];
+}
 
 /**
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
@@ -48,14 +54,13 @@ export async function findStaleResourcesOrWarn<T>(
   context: CommandContext,
   objectKind: string,
   find: () => Promise<readonly T[]>,
-): Promise<readonly T[]> {
+): Promise<StaleResourceSearch<T>> {
   try {
-    return await find();
+    return { found: await find(), uncheckedKinds: [] };
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    uncheckedKinds.set(context, new Set(uncheckedKinds.get(context)).add(objectKind));
     context.output.warn(`${objectKind} that are no longer in the setup file were not checked: ${error.message}`);
-    return [];
+    return { found: [], uncheckedKinds: [objectKind] };
   }
 }
 
@@ -79,7 +84,7 @@ export async function applyVaultSetupFile(context: CommandContext, run: SetupRun
       })),
       ...leftovers.map((one) => ({ ...omitUndefined({ node }), ...one, state: 'extra' })),
     ]);
-    const unchecked = [...(uncheckedKinds.get(context) ?? [])];
+    const unchecked = [...new Set(run.uncheckedKinds)];
     const summary = summariseChanges(context, {
       differing: count,
       all: rows.length,

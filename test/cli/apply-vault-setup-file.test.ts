@@ -9,11 +9,13 @@ async function runSetup(check: boolean, deniedKinds: readonly string[]): Promise
   const stdout = new PassThrough({ encoding: 'utf8' });
   const streams = { env: {}, stdout, stderr: new PassThrough() } as unknown as ProcessIo;
   const context = await createContext(streams, { format: 'table' });
-  await findStaleResourcesOrWarn(context, 'mounts', () => Promise.resolve([]));
-  for (const kind of deniedKinds) {
-    await findStaleResourcesOrWarn(context, kind, () => Promise.reject(new QuorateError('denied', 'denied LIST')));
-  }
-  return [await applyVaultSetupFile(context, { targets: [], check, yes: true }), stdout.read()];
+  const deny = (): Promise<never> => Promise.reject(new QuorateError('denied', 'denied LIST'));
+  const searches = await Promise.all([
+    findStaleResourcesOrWarn(context, 'mounts', () => Promise.resolve([])),
+    ...deniedKinds.map((kind) => findStaleResourcesOrWarn(context, kind, deny)),
+  ]);
+  const uncheckedKinds = searches.flatMap((search) => search.uncheckedKinds);
+  return [await applyVaultSetupFile(context, { targets: [], uncheckedKinds, check, yes: true }), stdout.read()];
 }
 
 describe.each([true, false])('the summary of a setup with check: %s', (check) => {

@@ -77,12 +77,13 @@ export const command = defineCommand({
     for (const { role, text } of await findInvalidKvPolicyPaths(session, setup, setup.roles, signal)) {
       context.output.warn(`role ${role} grants access to ${text}`);
     }
+    const stale = await findStaleResourcesOrWarn(context, 'roles', () =>
+      findObsoleteAuthRolesAndPolicies(session, setup, signal),
+    );
     const target: ServerSetupPlan = {
       session,
       changes,
-      leftovers: await findStaleResourcesOrWarn(context, 'roles', () =>
-        findObsoleteAuthRolesAndPolicies(session, setup, signal),
-      ),
+      leftovers: stale.found,
       announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate access setup', paths),
       also: (resource) => {
         const data = buildMountSettings(setup, resource);
@@ -91,6 +92,7 @@ export const command = defineCommand({
     };
     return await applyVaultSetupFile(context, {
       targets: [target],
+      uncheckedKinds: stale.uncheckedKinds,
       waiting: [...engines.waiting, ...certificates.waiting],
       check: values.check === true,
       yes: values.yes === true,

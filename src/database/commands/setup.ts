@@ -68,7 +68,7 @@ export const command = defineCommand({
     await assertNoPolicyNameConflict(session, setup, changes, context.signal);
     const isNewConnection = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
     if (isNewConnection) await assertDatabasePluginInstalled(session, setup, context.signal);
-    const leftovers = await findStaleResourcesOrWarn(context, 'auth roles and database roles', () =>
+    const stale = await findStaleResourcesOrWarn(context, 'auth roles and database roles', () =>
       findObsoleteDatabaseResources(session, setup, context.signal),
     );
     // Read the password before listing the changes, which can fill several screens.
@@ -78,7 +78,7 @@ export const command = defineCommand({
       const target: ServerSetupPlan = {
         session,
         changes,
-        leftovers,
+        leftovers: stale.found,
         announce: (paths) => recordPlannedVaultChanges(context, session, 'quorate db setup', paths),
         also: ({ kind }) => {
           if (kind !== 'connection') return undefined;
@@ -88,6 +88,7 @@ export const command = defineCommand({
       };
       return await applyVaultSetupFile(context, {
         targets: [target],
+        uncheckedKinds: stale.uncheckedKinds,
         check: values.check === true,
         yes: values.yes === true,
         again: values['new-password'] === true ? 'Write the password again?' : undefined,

@@ -5,6 +5,7 @@ import {
   findStaleResourcesOrWarn,
   applyVaultSetupFile,
   type ServerSetupPlan,
+  type StaleResourceSearch,
 } from '../../../cli/apply-vault-setup-file.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
@@ -79,7 +80,7 @@ export const command = defineCommand({
     );
     const sharedClusters = loadedWallet.sharedBy(clusterIds);
     const pinHints = await listUnpinnedClusterHints(context, loadedWallet, clusterIds);
-    const obsoleteResources = await searchLeftovers(context, name, nodes);
+    const { found: obsoleteResources, uncheckedKinds } = await searchLeftovers(context, name, nodes);
     const warnings = obsoleteResources.flatMap((one) => one.warnings);
     const secretIds =
       folder === undefined
@@ -125,6 +126,7 @@ export const command = defineCommand({
     }
     return await applyVaultSetupFile(context, {
       targets,
+      uncheckedKinds,
       check,
       yes: values.yes === true,
       again:
@@ -177,11 +179,15 @@ async function searchLeftovers(
   context: CommandContext,
   wallet: string,
   nodes: readonly NodeAdminSession[],
-): Promise<ObsoleteNodeResources[]> {
+): Promise<StaleResourceSearch<ObsoleteNodeResources>> {
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
-  const searchOrWarn = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
-    findStaleResourcesOrWarn(context, `roles and policies on the cluster of ${node}`, find);
+  const uncheckedKinds: string[] = [];
+  const searchOrWarn = async <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> => {
+    const search = await findStaleResourcesOrWarn(context, `roles and policies on the cluster of ${node}`, find);
+    uncheckedKinds.push(...search.uncheckedKinds);
+    return search.found;
+  };
   const nodesWithMounts = [];
   for (const one of nodes) {
     nodesWithMounts.push(
@@ -196,7 +202,7 @@ async function searchLeftovers(
       )),
     );
   }
-  return obsoleteResources;
+  return { found: obsoleteResources, uncheckedKinds };
 }
 
 /**
