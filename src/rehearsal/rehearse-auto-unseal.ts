@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
 import { writeNewFile } from '../core/files/files.ts';
 import type { Pkcs11LibraryOpener, OutOfProcessPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
+import { describeTokenRequirement } from '../hsm/kms/hsm-token-group.ts';
 import { Secret } from '../core/secret.ts';
 import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
@@ -186,7 +187,7 @@ export async function rehearseAutoUnseal(
   await restartAllPeers(cluster);
   await waitUntil('the peers to report missing HSM tokens', signal, async () =>
     (await readPeerLogs(cluster)).every((log, index) =>
-      log.slice(previousLogs[index]?.length).includes('decryption needs 2 of 3'),
+      log.slice(previousLogs[index]?.length).includes(describeTokenRequirement('decryption', 2, 3)),
     ),
   );
   for (const peer of peers) {

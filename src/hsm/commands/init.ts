@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { isUninitialisedTokenError } from '../pkcs11/errors.ts';
+import { UninitialisedTokenError } from '../pkcs11/errors.ts';
 import type { OutOfProcessPkcs11Library } from '../pkcs11/isolated-library.ts';
 import type { HsmToken, HsmTokenSelector } from '../pkcs11/token.ts';
 import {
@@ -157,7 +157,7 @@ export async function selectTokenToInitialise(
       .withSession(token, {}, (session) => session.countObjects())
       .catch((error: unknown) => {
         // After any other error, the token's contents are unknown.
-        if (isUninitialisedTokenError(error)) return 0;
+        if (error instanceof UninitialisedTokenError) return 0;
         throw error;
       });
     if (objectCount === 0) return { token, objects: 'nothing' };

@@ -18,6 +18,13 @@ const REINITIALISE_ON_ERRORS = new Set([
 /** The number of timeouts after which a response is considered lost. */
 const MAX_SILENT_TIMEOUTS = 3;
 
+/** A call was not sent, because an earlier call has timed out and its response may still arrive. */
+export class OverdueResponseError extends QuorateError {
+  constructor(overdueMs: number) {
+    super('hsm-failed', `its library hangs, and has not responded for ${Math.round(overdueMs / 1000)} s`);
+  }
+}
+
 /**
  * A client for one HSM token. It uses a dedicated thread, so that a hanging library blocks neither the server's other
  * calls nor the other tokens. The thread is replaced by a process, which can always be killed, if a response is lost or
@@ -88,8 +95,7 @@ export class HsmTokenClient {
     const overdueMs = this.#worker?.silence;
     if (overdueMs !== undefined) {
       if (overdueMs <= MAX_SILENT_TIMEOUTS * this.#timeoutMs) {
-        const seconds = Math.round(overdueMs / 1000).toString();
-        throw new QuorateError('hsm-failed', `its library hangs, and has not responded for ${seconds} s`);
+        throw new OverdueResponseError(overdueMs);
       }
       this.#dropWorker();
     }

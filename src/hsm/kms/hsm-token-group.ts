@@ -1,5 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { HsmTokenClient } from './hsm-token-client.ts';
+import { type HsmTokenClient, OverdueResponseError } from './hsm-token-client.ts';
 import type { SealHealthMonitor } from './seal-health.ts';
 
 export interface HsmTokenCallSuccess<T> {
@@ -78,9 +78,7 @@ export class HsmTokenGroup {
     if (successes.length >= needed) return successes;
     const total = this.#tokens.length;
     const summary =
-      total === 1
-        ? `${operation} needs the token`
-        : `${operation} needs ${needed} of ${total} tokens, ${successes.length} responded`;
+      describeTokenRequirement(operation, needed, total) + (total === 1 ? '' : `, ${successes.length} responded`);
     throw new QuorateError('not-ready', `${summary} (${describeHsmTokenFailures(results)})`);
   }
 
@@ -103,7 +101,7 @@ export class HsmTokenGroup {
         this.#health.refused(token.name, message);
       } else {
         this.#outages.set(token, { pause: FIRST_PROBE_DELAY_MS, ...this.#outages.get(token), failed });
-        this.#health.failed(token.name, message);
+        this.#health.failed(token.name, message, error instanceof OverdueResponseError ? 'overdue' : message);
       }
       return failed;
     }
@@ -126,6 +124,14 @@ export class HsmTokenGroup {
       });
     }, outage.pause).unref();
   }
+}
+
+/**
+ * Formats the start of the error for too few HSM tokens. The plugin protocol carries only an error's text, so the
+ * rehearsal calls this function to find the error in the server's log.
+ */
+export function describeTokenRequirement(operation: string, needed: number, total: number): string {
+  return total === 1 ? `${operation} needs the token` : `${operation} needs ${needed} of ${total} tokens`;
 }
 
 /** Lists the failures as `hsm-a/seal: reason; hsm-b/seal: reason`. */

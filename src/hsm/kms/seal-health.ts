@@ -36,11 +36,10 @@ export class SealHealthMonitor {
     this.#publish();
   }
 
-  failed(name: string, reason: string): void {
-    // Ignore the elapsed seconds, so that the same failure is not logged again.
-    const stableReason = reason.replace(/\d+ s$/, '');
-    if (this.#unreachableTokens.get(name) === stableReason) return;
-    this.#unreachableTokens.set(name, stableReason);
+  /** @param failureId identifies a failure whose `reason` varies, so that it is logged only once. */
+  failed(name: string, reason: string, failureId = reason): void {
+    if (this.#unreachableTokens.get(name) === failureId) return;
+    this.#unreachableTokens.set(name, failureId);
     this.#log('warn', `token ${name} does not respond: ${reason}`);
     this.#publish();
   }

@@ -34,7 +34,7 @@ const toCkrNames = (names: string): readonly string[] => names.split(' ').map((n
 
 interface ErrorMapping {
   readonly code: ErrorCode;
-  readonly words: string;
+  readonly message: string;
   readonly hint?: string;
 }
 
@@ -43,7 +43,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('PIN_INCORRECT PIN_INVALID PIN_LEN_RANGE'),
     {
       code: 'pin-wrong',
-      words: 'the HSM token refused the PIN',
+      message: 'the HSM token refused the PIN',
       hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. Run quorate hsm tokens to see the lockout state.',
     },
   ],
@@ -51,7 +51,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('PIN_LOCKED'),
     {
       code: 'pin-locked',
-      words: 'the PIN is locked after too many wrong attempts',
+      message: 'the PIN is locked after too many wrong attempts',
       hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
     },
   ],
@@ -60,7 +60,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('USER_PIN_NOT_INITIALIZED'),
     {
       code: 'hsm-token-uninitialised',
-      words: 'the HSM token has no user PIN yet',
+      message: 'the HSM token has no user PIN yet',
       hint: "Set a new user PIN with the vendor's tool, or with quorate hsm init if the HSM token is still empty.",
     },
   ],
@@ -68,7 +68,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('PIN_EXPIRED PIN_TOO_WEAK'),
     {
       code: 'pin-unusable',
-      words: "the HSM token's PIN has expired or is too weak",
+      message: "the HSM token's PIN has expired or is too weak",
       hint: "Set a new user PIN with the vendor's tool, or with quorate hsm init if the HSM token is still empty.",
     },
   ],
@@ -76,7 +76,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('TOKEN_NOT_PRESENT DEVICE_REMOVED SLOT_ID_INVALID TOKEN_NOT_RECOGNIZED'),
     {
       code: 'hsm-token-missing',
-      words: 'the HSM token is not available',
+      message: 'the HSM token is not available',
       hint: 'Check that the HSM is connected, powered on and reachable. Run quorate hsm tokens to list the available tokens.',
     },
   ],
@@ -86,7 +86,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     ),
     {
       code: 'hsm-session-lost',
-      words: 'the session with the HSM token is no longer valid',
+      message: 'the session with the HSM token is no longer valid',
       hint: 'Run the command again.',
     },
   ],
@@ -94,7 +94,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('MECHANISM_INVALID MECHANISM_PARAM_INVALID FUNCTION_NOT_SUPPORTED'),
     {
       code: 'hsm-mechanism-missing',
-      words: 'the HSM token does not support this PKCS#11 mechanism or its parameters',
+      message: 'the HSM token does not support this PKCS#11 mechanism or its parameters',
       hint: 'Run quorate hsm tokens --mechanisms to list the supported mechanisms; some HSMs support fewer in FIPS mode.',
     },
   ],
@@ -102,7 +102,7 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('KEY_FUNCTION_NOT_PERMITTED KEY_TYPE_INCONSISTENT KEY_SIZE_RANGE ACTION_PROHIBITED'),
     {
       code: 'hsm-key-unfit',
-      words: "the HSM key's attributes, type or size do not allow this operation",
+      message: "the HSM key's attributes, type or size do not allow this operation",
       hint: "Run quorate hsm inspect to see the key's attributes.",
     },
   ],
@@ -110,18 +110,18 @@ const ERROR_MAPPINGS: readonly (readonly [readonly string[], ErrorMapping])[] = 
     toCkrNames('ENCRYPTED_DATA_INVALID ENCRYPTED_DATA_LEN_RANGE AEAD_DECRYPT_FAILED'),
     {
       code: 'hsm-decryption-failed',
-      words: 'the ciphertext was not encrypted with this key, or was modified',
+      message: 'the ciphertext was not encrypted with this key, or was modified',
     },
   ],
   [
     toCkrNames('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'),
-    { code: 'hsm-failed', words: 'the HSM token is write-protected' },
+    { code: 'hsm-failed', message: 'the HSM token is write-protected' },
   ],
   [
     toCkrNames('SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED'),
     {
       code: 'hsm-failed',
-      words: 'other programs have too many open sessions with the HSM token',
+      message: 'other programs have too many open sessions with the HSM token',
       hint: 'Close other PKCS#11 sessions (a running server keeps some open), or wait and try again.',
     },
   ],
@@ -140,6 +140,14 @@ const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['hsm-token-missing', 'hs
  * it does for real failures.
  */
 const GENERIC_ERRORS = new Set(toCkrNames('GENERAL_ERROR FUNCTION_FAILED DATA_INVALID DATA_LEN_RANGE ARGUMENTS_BAD'));
+
+/** C_OpenSession errors with which HSM tokens report that they are not initialised. */
+const UNINITIALISED_TOKEN_ERRORS = new Set(
+  toCkrNames('TOKEN_NOT_RECOGNIZED TOKEN_NOT_INITIALIZED USER_PIN_NOT_INITIALIZED'),
+);
+
+/** An HSM token refused a session because it is not initialised. A removed or failing token has the same error codes. */
+export class UninitialisedTokenError extends QuorateError {}
 
 /**
  * Converts a failed library call to an error whose message names the CKR value:
@@ -178,10 +186,12 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
       },
     );
   }
+  const isUninitialised = call === 'C_OpenSession' && UNINITIALISED_TOKEN_ERRORS.has(name);
+  const ErrorClass = isUninitialised ? UninitialisedTokenError : QuorateError;
   if (mapping !== undefined) {
-    return new QuorateError(
+    return new ErrorClass(
       mapping.code,
-      `${mapping.words} (${name} from ${call})`,
+      `${mapping.message} (${name} from ${call})`,
       omitUndefined({ hint: mapping.hint }),
     );
   }
@@ -191,20 +201,10 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
       `the HSM token could not decrypt: the ciphertext was not encrypted with this key, or the token failed (${name} from ${call})`,
     );
   }
-  return new QuorateError('hsm-failed', `the HSM token or its PKCS#11 library failed (${name} from ${call})`, {
+  return new ErrorClass('hsm-failed', `the HSM token or its PKCS#11 library failed (${name} from ${call})`, {
     hint: "Try again. If it still fails, see the vendor's log.",
   });
 }
-
-/**
- * Reports whether a token refused a session because it is not initialised. Matches the message, because the error code
- * is the same for a removed token, and the CKR value does not otherwise leave the library's process.
- */
-export const isUninitialisedTokenError = (error: unknown): boolean =>
-  error instanceof QuorateError &&
-  /\(CKR_(?:TOKEN_NOT_RECOGNIZED|TOKEN_NOT_INITIALIZED|USER_PIN_NOT_INITIALIZED) from C_OpenSession\)/.test(
-    error.message,
-  );
 
 function explainsLoginFailure(code: ErrorCode | undefined): boolean {
   return code !== undefined && (code.startsWith('pin-') || UNAVAILABLE_CODES.has(code));

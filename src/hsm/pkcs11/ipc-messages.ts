@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { type ErrorCode, type QuorateErrorDetails, QuorateError } from '../../core/errors.ts';
+import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
+import { UninitialisedTokenError } from './errors.ts';
 import type { Pkcs11Library } from './library.ts';
 import type { Pkcs11Session } from './session.ts';
 
@@ -20,10 +21,18 @@ export interface Pkcs11ChildProcessRequest {
   readonly args: readonly unknown[];
 }
 
+interface SerialisedError {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly hint?: string;
+  /** Marks an `UninitialisedTokenError`, because IPC does not preserve classes. */
+  readonly isUninitialisedToken?: boolean;
+}
+
 /** A response. `ms` is the time spent in the library, excluding IPC. */
 export type Pkcs11ChildProcessReply = { readonly id: number; readonly ms: number } & (
   | { readonly value: unknown }
-  | { readonly error: { readonly code: ErrorCode; readonly message: string } & QuorateErrorDetails }
+  | { readonly error: SerialisedError }
 );
 
 type Promisified<T> = T extends (...args: infer A) => infer R ? (...args: A) => Promise<R> : never;
@@ -68,7 +77,7 @@ export function deserialiseSecrets(value: unknown, secrets: Secret[]): unknown {
 }
 
 /** Serialises an error. Anything but a QuorateError is a bug, of which only the name is sent. */
-export function serialiseError(error: unknown): Extract<Pkcs11ChildProcessReply, { error: unknown }>['error'] {
+export function serialiseError(error: unknown): SerialisedError {
   if (!(error instanceof QuorateError)) {
     return {
       code: 'bug',
@@ -76,5 +85,11 @@ export function serialiseError(error: unknown): Extract<Pkcs11ChildProcessReply,
     };
   }
   const { code, message, hint } = error;
-  return { code, message, ...omitUndefined({ hint }) };
+  return { code, message, ...omitUndefined({ hint }), isUninitialisedToken: error instanceof UninitialisedTokenError };
+}
+
+/** Reverses `serialiseError`. */
+export function deserialiseError({ code, message, hint, isUninitialisedToken }: SerialisedError): QuorateError {
+  const ErrorClass = isUninitialisedToken === true ? UninitialisedTokenError : QuorateError;
+  return new ErrorClass(code, message, { hint });
 }

@@ -1,4 +1,3 @@
-import { omitUndefined } from '../../core/omit-undefined.ts';
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -7,6 +6,7 @@ import type { Pkcs11SessionOptions } from './session.ts';
 import type { Pkcs11Library } from './library.ts';
 import type { HsmToken } from './token.ts';
 import {
+  deserialiseError,
   type Pkcs11LibraryMethod,
   serialiseSecrets,
   type UnixUserAndGroupIds,
@@ -241,8 +241,7 @@ class LibraryHostProcess {
       pending.resolve(reply.value);
       return;
     }
-    const { code, message, hint } = reply.error;
-    pending.reject(new QuorateError(code, message, omitUndefined({ hint })));
+    pending.reject(deserialiseError(reply.error));
   }
 
   #fail(error: QuorateError): void {
