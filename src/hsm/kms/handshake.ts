@@ -40,7 +40,8 @@ export function readPluginLaunchVariables(
   const clientCertificate = env['PLUGIN_CLIENT_CERT'] ?? '';
   if (!clientCertificate.includes('BEGIN CERTIFICATE')) {
     return {
-      refusal: 'the server did not pass its certificate (PLUGIN_CLIENT_CERT), without which nobody can connect',
+      refusal:
+        'the server did not pass its certificate (PLUGIN_CLIENT_CERT), which the plugin needs to authenticate the server',
     };
   }
   const parent = env['PLUGIN_UNIX_SOCKET_DIR'] ?? '';

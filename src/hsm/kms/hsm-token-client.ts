@@ -21,7 +21,7 @@ const MAX_SILENT_TIMEOUTS = 3;
 /** A call was not sent, because an earlier call has timed out and its response may still arrive. */
 export class OverdueResponseError extends QuorateError {
   constructor(overdueMs: number) {
-    super('hsm-failed', `its library hangs, and has not responded for ${Math.round(overdueMs / 1000)} s`);
+    super('hsm-failed', `the PKCS#11 library has not responded for ${Math.round(overdueMs / 1000)} s`);
   }
 }
 

@@ -159,7 +159,7 @@ export class HsmTokenSession {
         if (flags.userPinFinalTry) {
           throw new QuorateError(
             'pin-last-try',
-            'one more wrong PIN would lock the token, so quorate-kms did not log in; first log in with the right one yourself (quorate hsm test)',
+            'one more wrong PIN would lock the token, so quorate-kms did not log in; first log in with the correct PIN (quorate hsm test)',
           );
         }
         this.#login(session, library, token);

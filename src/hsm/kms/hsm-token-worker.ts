@@ -76,7 +76,7 @@ export class HsmTokenWorker {
         this.#hasExited = true;
         addon.done();
         ended();
-        const failure = { code: 'hsm-failed', message: 'its thread has terminated unexpectedly' } as const;
+        const failure = { code: 'hsm-failed', message: 'the worker thread exited unexpectedly' } as const;
         for (const [id, { settle }] of this.#pending) settle({ id, failure });
       },
     );
@@ -108,7 +108,9 @@ export class HsmTokenWorker {
         limit: sentAt + timeout,
         giveUp: () => {
           this.#overdueSince ??= sentAt;
-          reject(new QuorateError('hsm-failed', `no response within ${timeout / 1000} s: its library hangs`));
+          reject(
+            new QuorateError('hsm-failed', `no response within ${timeout / 1000} s: the PKCS#11 library is hanging`),
+          );
         },
         settle: (reply) => {
           this.#pending.delete(id);

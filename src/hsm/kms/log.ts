@@ -73,7 +73,7 @@ export function logPkcs11LibraryOutput(file: string, log: PluginLogger, readPins
         log('info', `from a PKCS#11 library: ${line.slice(0, MAX_LINE_CHARACTERS)}`);
     }
     if (lines.length > MAX_FORWARDED_LINES || size > MAX_FORWARDED_BYTES)
-      log('info', 'from a PKCS#11 library: more lines, which were left out');
+      log('info', 'from a PKCS#11 library: further output was omitted');
     bytes.fill(0);
     for (const pin of currentPins) pin.wipe();
   };

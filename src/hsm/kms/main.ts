@@ -26,7 +26,7 @@ async function main([file = '', action, folder]: readonly string[]): Promise<voi
 main(process.argv.slice(1)).catch((error: unknown) => {
   const message = isQuorateError(error) ? error.message : `an unexpected error (${getErrorName(error)}); this is a bug`;
   if (process.stderr.isTTY) writeSync(2, `error  ${message}\n`);
-  else writeToServerLog('error', `quorate-kms does not start: ${message}`);
+  else writeToServerLog('error', `quorate-kms failed to start: ${message}`);
   process.exitCode = 1;
 });
 

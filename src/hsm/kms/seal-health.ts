@@ -32,7 +32,7 @@ export class SealHealthMonitor {
 
   answered(name: string): void {
     if (!this.#unreachableTokens.delete(name)) return;
-    this.#log('info', `token ${name} responds again`);
+    this.#log('info', `HSM token ${name} is available again`);
     this.#publish();
   }
 
@@ -40,7 +40,7 @@ export class SealHealthMonitor {
   failed(name: string, reason: string, failureId = reason): void {
     if (this.#unreachableTokens.get(name) === failureId) return;
     this.#unreachableTokens.set(name, failureId);
-    this.#log('warn', `token ${name} does not respond: ${reason}`);
+    this.#log('warn', `HSM token ${name} is unavailable: ${reason}`);
     this.#publish();
   }
 
@@ -49,7 +49,7 @@ export class SealHealthMonitor {
     this.answered(name);
     if (this.#decryptionErrors.get(name) === reason) return;
     this.#decryptionErrors.set(name, reason);
-    this.#log('warn', `token ${name} cannot decrypt: ${reason}`);
+    this.#log('warn', `HSM token ${name} cannot decrypt: ${reason}`);
   }
 
   /**
@@ -79,7 +79,7 @@ export class SealHealthMonitor {
     if (kind === undefined && this.#missing.length > 0) {
       this.#log(
         'warn',
-        `degraded: all tokens respond, but what the server stored was encrypted without ${this.#describeMissing()}. It is encrypted again at the next unseal: restart the server, one peer at a time`,
+        `degraded: all HSM tokens are available, but the server's stored keys were encrypted without ${this.#describeMissing()}. To re-encrypt the keys, restart the servers one at a time`,
       );
     }
   }
@@ -106,11 +106,11 @@ export class SealHealthMonitor {
     this.#missing = this.#names.filter((name) => this.holders.lacks(name));
     if (this.#missing.join() === before.join()) return;
     if (this.#missing.length === 0) {
-      this.#log('info', 'no longer degraded: all tokens hold a share of what the server has stored');
+      this.#log('info', "no longer degraded: every HSM token holds a share of the server's stored keys");
     } else if (warns && this.#missing.some((name) => !before.includes(name))) {
       this.#log(
         'warn',
-        `degraded: what the server stored was encrypted without ${this.#describeMissing()}; it is encrypted again at the next unseal`,
+        `degraded: the server's stored keys were encrypted without ${this.#describeMissing()}; the next unseal re-encrypts them`,
       );
     }
     this.#publish();
@@ -118,7 +118,7 @@ export class SealHealthMonitor {
 
   #describeMissing(): string {
     return this.#missing
-      .map((name) => (this.holders.isNamed(name) ? `${name} (which is now another token, or has another key)` : name))
+      .map((name) => (this.holders.isNamed(name) ? `${name} (the token or its key was replaced)` : name))
       .join(', ');
   }
 

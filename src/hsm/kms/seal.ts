@@ -98,7 +98,7 @@ export class HsmSeal {
       await this.prove(this.settings.encryptMin);
     } catch (error) {
       const reason = isQuorateError(error) ? error.message : 'an unexpected error';
-      this.#log('error', `${reason}. Do not initialise a new server before this is fixed: see quorate hsm doctor`);
+      this.#log('error', `${reason}. Do not initialise a new server until this is fixed: run quorate hsm doctor`);
     }
   }
 
@@ -227,7 +227,7 @@ export class HsmSeal {
           );
         })
         .catch((error: unknown) => {
-          reject(error instanceof Error ? error : new QuorateError('bug', 'a failure without an error'));
+          reject(error instanceof Error ? error : new QuorateError('bug', 'decryption failed for an unknown reason'));
         });
     });
   }

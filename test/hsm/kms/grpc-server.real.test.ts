@@ -53,7 +53,7 @@ describe('a server whose seal is one token', () => {
     await hsm.takeAway(token(0));
     cluster = await sealedServer(plugin, oneToken(token(0), HEALTH), { ...hsm.env, ...slow.env });
     const why = 'encryption needs the token (hsm-a/seal: there is no token with label "hsm-a")';
-    await waitForLog(cluster, `[ERROR] kms.quorate-kms: ${why}. Do not initialise a new server before`);
+    await waitForLog(cluster, `[ERROR] kms.quorate-kms: ${why}. Do not initialise a new server until`);
     const reply = await initServer(cluster);
     expect([reply.status, reply.body]).toEqual([400, { errors: [`error initializing seal: ${why}`] }]);
     await hsm.putBack(token(0));
@@ -108,7 +108,7 @@ describe('a server whose seal is one token', () => {
     await cluster.start(0);
     await waitForLog(
       cluster,
-      '[WARN]  kms.quorate-kms: token hsm-a/seal does not respond: the HSM token refused the PIN (CKR_PIN_INCORRECT from C_Login)',
+      '[WARN]  kms.quorate-kms: HSM token hsm-a/seal is unavailable: the HSM token refused the PIN (CKR_PIN_INCORRECT from C_Login)',
       from,
     );
     expect(await hsm.flags('hsm-a')).toContain('PIN count low');
@@ -212,7 +212,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     const from = (await logOf(cluster)).length;
     await cluster.start(0);
     await waitUnsealed(cluster);
-    await waitForLog(cluster, 'token hsm-c/seal does not respond: there is no token with label "hsm-c"', from);
+    await waitForLog(cluster, 'HSM token hsm-c/seal is unavailable: there is no token with label "hsm-c"', from);
     await waitForLog(cluster, '[WARN]  kms.quorate-kms: degraded: encrypted with 2 of 3 tokens (hsm-c/seal:', from);
     // Where all have to take part it opens too, and what it has stored stays as it is.
     await changeSeal(cluster, plugin, stanza({}));
@@ -243,8 +243,12 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     const from = (await logOf(cluster)).length;
     await says(DEGRADED, AWAY);
     await hsm.putBack(token(2));
-    await waitForLog(cluster, 'token hsm-c/seal responds again', from);
-    await waitForLog(cluster, 'degraded: all tokens respond, but what the server stored was encrypted without', from);
+    await waitForLog(cluster, 'HSM token hsm-c/seal is available again', from);
+    await waitForLog(
+      cluster,
+      "degraded: all HSM tokens are available, but the server's stored keys were encrypted without",
+      from,
+    );
     await says(DEGRADED);
     const env = { ...hsm.env, ...slow.env };
     // The checksums of this snapshot are encrypted with all three, what is stored is not.
@@ -276,7 +280,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     const from = (await logOf(cluster)).length;
     slow.hang();
     try {
-      const why = 'hsm-c/seal: no response within 5 s: its library hangs';
+      const why = 'hsm-c/seal: no response within 5 s: the PKCS#11 library is hanging';
       await waitForLog(cluster, `degraded: encrypted with 2 of 3 tokens (${why}`, from);
       expect(await unsealed(cluster)).toBe(true);
       const pid = await waitUntil('the plugin runs', pluginPid);

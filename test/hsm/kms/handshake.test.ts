@@ -36,7 +36,8 @@ describe('how the server launches the plugin', () => {
       refusal: 'this server supports only other versions of the plugin protocol (2, 3), not 1',
     });
     expect(readPluginLaunchVariables({ ...SERVER, PLUGIN_CLIENT_CERT: '' })).toEqual({
-      refusal: 'the server did not pass its certificate (PLUGIN_CLIENT_CERT), without which nobody can connect',
+      refusal:
+        'the server did not pass its certificate (PLUGIN_CLIENT_CERT), which the plugin needs to authenticate the server',
     });
   });
 });

@@ -94,10 +94,10 @@ describe('the plugin with one token', () => {
     slow.hang();
     try {
       await expect(plugin.encrypt(ROOT_KEY)).rejects.toMatchObject({
-        message: expect.stringContaining('no response within 2 s: its library hangs') as string,
+        message: expect.stringContaining('no response within 2 s: the PKCS#11 library is hanging') as string,
       });
       await expect(plugin.encrypt(ROOT_KEY)).rejects.toMatchObject({
-        message: expect.stringMatching(/hangs, and has not responded for \d+ s/) as string,
+        message: expect.stringMatching(/library has not responded for \d+ s/) as string,
       });
     } finally {
       slow.goOn();

@@ -85,7 +85,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
     replaced = await replace(hsm, tokens[2]);
     await waitForLog(
       cluster,
-      'degraded: all tokens respond, but what the server stored was encrypted without hsm-c/seal (which is now another token, or has another key)',
+      "degraded: all HSM tokens are available, but the server's stored keys were encrypted without hsm-c/seal (the token or its key was replaced)",
       from,
     );
     expect(stateOf(program)).toEqual(WITHOUT_C);
@@ -103,7 +103,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
       `the HSM key cannot decrypt the server's stored data: this token has the serial number ${serial}, but the token that encrypted the data had ${tokens[2].serial}`,
     );
     expect(log).toMatch(
-      /degraded: what the server stored was encrypted without hsm-c[^]*upgrading recovery key[^]*upgrading stored keys/,
+      /degraded: the server's stored keys were encrypted without hsm-c[^]*upgrading recovery key[^]*upgrading stored keys/,
     );
     await waitUntil('no token is missing', () => stateOf(program).join() === HEALTHY.join());
     expect(await needed()).toMatchObject([0, { onlyConfiguredKeys: true, unseen: [] }]);
@@ -200,7 +200,7 @@ describe('the plugin', () => {
     });
     await waitUntil('the token answers again', async () => {
       await plugin.encrypt(PROBE);
-      return plugin.log.some(({ message }) => message === 'token hsm-c/seal responds again');
+      return plugin.log.some(({ message }) => message === 'HSM token hsm-c/seal is available again');
     });
     // A snapshot's checksums, and what a peer that joins is asked, change nothing.
     const others = [`${'0'.repeat(64)}  state.bin\n`, '24 bytes for one to join'];

@@ -31,8 +31,8 @@ describe('what the server has stored', () => {
     watch.encrypted(undefined, now, '');
     expect(state?.missing).toEqual(['c']);
     expect(said).toEqual([
-      expect.stringContaining('encrypted without c (which is now another token, or has another key); it is encrypted'),
-      expect.stringContaining('degraded: all tokens respond, but'),
+      expect.stringContaining('encrypted without c (the token or its key was replaced); the next unseal'),
+      expect.stringContaining('degraded: all HSM tokens are available, but'),
     ]);
     watch.decrypted('recovery key', ALL)(new Map());
     watch.encrypted('recovery key', now, '');
@@ -40,7 +40,7 @@ describe('what the server has stored', () => {
     watch.encrypted('root key', now, '');
     expect([state?.missing, said.at(-1)]).toEqual([
       [],
-      'info no longer degraded: all tokens hold a share of what the server has stored',
+      "info no longer degraded: every HSM token holds a share of the server's stored keys",
     ]);
   });
 
@@ -73,13 +73,13 @@ describe('what the server has stored', () => {
 
   it('lacks a token that took no part', () => {
     watch.decrypted('root key', new Map([...ALL].slice(0, 2)))(new Map());
-    expect([state?.missing, said[0]]).toEqual([['c'], expect.stringContaining('encrypted without c; it is encrypted')]);
+    expect([state?.missing, said[0]]).toEqual([['c'], expect.stringContaining('encrypted without c; the next unseal')]);
   });
 });
 
 it('a token that cannot decrypt is not away, and says so once', () => {
   for (let time = 0; time < 2; time += 1) watch.refused('c', 'another key');
-  expect([state?.away, said]).toEqual([[], ['warn token c cannot decrypt: another key']]);
+  expect([state?.away, said]).toEqual([[], ['warn HSM token c cannot decrypt: another key']]);
 });
 
 it('knows what the server keeps of what it has encrypted', () => {

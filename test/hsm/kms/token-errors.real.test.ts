@@ -116,7 +116,7 @@ describe('a token that goes wrong', () => {
     // The thread runs out of memory, and must not be given up for being slow before.
     await endless.setConfig({ ...stanza, timeout: '60' });
     const ask = (): Promise<string> => messageOf(endless.encrypt(ROOT_KEY));
-    expect(await ask()).toBe(why('hsm-a/seal', 'its thread has terminated unexpectedly'));
+    expect(await ask()).toBe(why('hsm-a/seal', 'the worker thread exited unexpectedly'));
     await endless.finalize();
     await endless.setConfig(oneToken(token()));
     expect(await ask()).toBe('no error');
@@ -169,7 +169,7 @@ describe('a seal that cannot log in', () => {
     expect(await locked('final-try')).toBe(
       why(
         'hsm-a/seal',
-        'one more wrong PIN would lock the token, so quorate-kms did not log in; first log in with the right one yourself (quorate hsm test)',
+        'one more wrong PIN would lock the token, so quorate-kms did not log in; first log in with the correct PIN (quorate hsm test)',
       ),
     );
     const { lib = '' } = oneToken(token());
@@ -241,12 +241,12 @@ describe('the start', () => {
     const folder = await temporaryFolder();
     const start = (path: string): Promise<string> => messageOf(launched(program, { ...hsm.env, TMPDIR: path }));
     expect(await start(join(folder, 'none'))).toBe(
-      `quorate-kms does not start: cannot write to ${join(folder, 'none')} (ENOENT): set TMPDIR to another folder in the plugin stanza's env setting`,
+      `quorate-kms failed to start: cannot write to ${join(folder, 'none')} (ENOENT): set TMPDIR to another folder in the plugin stanza's env setting`,
     );
     const deep = join(folder, 'x'.repeat(100));
     await mkdir(deep);
     expect(await start(deep)).toMatch(
-      /^quorate-kms does not start: \S+ is too long for a socket: set TMPDIR to a shorter path in the plugin stanza's env setting$/,
+      /^quorate-kms failed to start: \S+ is too long for a socket: set TMPDIR to a shorter path in the plugin stanza's env setting$/,
     );
   });
 
