@@ -79,12 +79,12 @@ export const command = defineCommand({
   examples: [
     {
       command:
-        'quorate hsm config --token prod-seal --key seal-2027 --pin-credential hsm-pin --plugin-dir /etc/openbao/plugins',
+        'quorate hsm config --token prod-seal --key seal-2027 \\\n      --pin-credential hsm-pin --plugin-dir /etc/openbao/plugins',
       text: 'generate the seal and plugin stanzas for OpenBao 2.7 and later',
     },
     {
       command:
-        'quorate hsm config --token a --token b --token c --threshold 2 --key seal-2027 --pin-credential pin-a --pin-credential pin-b --pin-credential pin-c --plugin-dir /etc/openbao/plugins',
+        'quorate hsm config --token a --token b --token c --threshold 2 \\\n      --pin-credential pin-a --pin-credential pin-b --pin-credential pin-c \\\n      --key seal-2027 --plugin-dir /etc/openbao/plugins',
       text: 'use three HSMs, any two of which can unseal',
     },
     {

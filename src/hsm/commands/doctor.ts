@@ -54,10 +54,10 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate hsm doctor /etc/openbao/openbao.hcl --user openbao',
-      text: 'as root: check the library, token, PIN, key and plugin, and test encryption as the server would',
+      text: "as root: check the token, PIN, key and plugin as the server's user",
     },
     {
-      command: 'quorate hsm doctor /etc/openbao/openbao.hcl --credentials /run/credentials/openbao.service',
+      command: 'quorate hsm doctor /etc/openbao/openbao.hcl \\\n      --credentials /run/credentials/openbao.service',
       text: 'use the PIN that the server gets from systemd',
     },
   ],

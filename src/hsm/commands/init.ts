@@ -28,10 +28,10 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate hsm init --label prod-seal',
-      text: 'initialise the first unused HSM token; asks for the user and security officer PINs',
+      text: 'initialise the first unused HSM token; asks for its new PINs',
     },
     {
-      command: 'quorate hsm init --slot 3 --label prod-seal --so-pin-file so.pin --pin-file user.pin',
+      command: 'quorate hsm init --slot 3 --label prod-seal \\\n      --so-pin-file so.pin --pin-file user.pin',
       text: 'initialise without a terminal; this never erases an HSM token',
     },
     {

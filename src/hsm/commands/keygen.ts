@@ -24,7 +24,8 @@ export const command = defineCommand({
   examples: [
     { command: 'quorate hsm keygen --token prod-seal --label seal-2027', text: 'generate an AES-256 key for AES-GCM' },
     {
-      command: 'quorate hsm keygen --token prod-seal --label seal-2027 --type rsa --bits 4096 --pin-file user.pin',
+      command:
+        'quorate hsm keygen --token prod-seal --label seal-2027 \\\n      --type rsa --bits 4096 --pin-file user.pin',
       text: 'generate an RSA key, for HSMs without AES-GCM',
     },
   ],

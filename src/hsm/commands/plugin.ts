@@ -19,7 +19,8 @@ export const command = defineCommand({
       text: 'install the plugin and print its stanza',
     },
     {
-      command: 'quorate hsm plugin install --dir /etc/openbao/plugins --name quorate-kms-2 --node /usr/bin/node',
+      command:
+        'quorate hsm plugin install --dir /etc/openbao/plugins \\\n      --name quorate-kms-2 --node /usr/bin/node',
       text: 'install a second copy of the plugin that uses another Node.js',
     },
   ],

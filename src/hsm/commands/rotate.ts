@@ -52,8 +52,9 @@ export const command = defineCommand({
       text: 'after the restarts, check with a new snapshot that the new key is in use',
     },
     {
-      command: 'quorate hsm rotate /etc/openbao/openbao.hcl --snapshot weekly-1.snap --snapshot weekly-2.snap',
-      text: 'before you destroy the old key, check whether older snapshots still need it',
+      command:
+        'quorate hsm rotate /etc/openbao/openbao.hcl \\\n      --snapshot weekly-1.snap --snapshot weekly-2.snap',
+      text: 'before you destroy the old key, check whether older snapshots need it',
     },
   ],
   async run(context, values, [path = '']) {

@@ -27,7 +27,8 @@ export const command = defineCommand({
       text: 'encrypt and decrypt, and check that tampered ciphertexts are rejected',
     },
     {
-      command: 'quorate hsm test --token prod-seal --key seal-2027 --rounds 1000 --pin-file user.pin --format json',
+      command:
+        'quorate hsm test --token prod-seal --key seal-2027 --rounds 1000 \\\n      --pin-file user.pin --format json',
       text: 'measure latency',
     },
   ],

@@ -67,11 +67,11 @@ export const command = defineCommand({
     },
     {
       command: 'quorate rehearse --scenario wallet',
-      text: 'generate a key on two MPC nodes, sign, refresh the shares, lose a node, restore it and sign again; shows every command',
+      text: 'sign with two MPC nodes, refresh their shares, and restore a lost node',
     },
     {
       command: 'quorate rehearse --scenario database',
-      text: 'run a job with a PostgreSQL credential, and verify that its user is dropped afterwards; shows every command',
+      text: 'run a job with a PostgreSQL credential, and verify its revocation',
     },
     { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster started with --keep' },
   ],
