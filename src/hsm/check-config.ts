@@ -46,7 +46,9 @@ export function readHsmSealSettings(
   serverEnv: Environment,
 ): SealSettings {
   const source = findSettingsSource(hsmSeal, server, serverEnv);
-  return source === undefined ? { tokens: [], threshold: 0, encryptMin: 0, timeout: 0 } : parseSealSettings(...source);
+  return source === undefined
+    ? { tokens: [], threshold: 0, encryptMin: 0, timeoutSeconds: 0 }
+    : parseSealSettings(...source);
 }
 
 function findSettingsSource(
@@ -91,11 +93,11 @@ export function checkSealConfig(
     );
   }
   findings.push(...checkMultiseal(config, active, server));
-  for (const { type, place } of disabledSeals) {
+  for (const { type, location } of disabledSeals) {
     findings.push(
       warningFinding(
         'seal',
-        `seal "${type}" is disabled (${place}): a migration${active.length === 0 ? ' to Shamir shares' : ''} is in progress`,
+        `seal "${type}" is disabled (${location}): a migration${active.length === 0 ? ' to Shamir shares' : ''} is in progress`,
         'Remove the disabled seal stanza once every peer has been migrated.',
       ),
     );
@@ -118,7 +120,7 @@ export function checkSealConfig(
     ];
     findings.push(
       ...sealFindings,
-      ...(hasErrorFinding(sealFindings) ? [] : [okFinding('seal', `seal "${seal.type}" (${seal.place})`)]),
+      ...(hasErrorFinding(sealFindings) ? [] : [okFinding('seal', `seal "${seal.type}" (${seal.location})`)]),
     );
     found.push({ seal, plugin });
   }
@@ -126,7 +128,7 @@ export function checkSealConfig(
 }
 
 function checkStanzaSyntax(
-  { type, nested, twice, settings, place }: ParsedSealStanza,
+  { type, nested, twice, settings, location }: ParsedSealStanza,
   server: ServerVariant,
 ): Finding[] {
   const fix =
@@ -135,15 +137,15 @@ function checkStanzaSyntax(
       : 'Use pin_file, preferably with a systemd credential.';
   return [
     ...nested.map((key) =>
-      errorFinding('seal', `${key} is a block or a list (${place}), but seal settings must be strings`),
+      errorFinding('seal', `${key} is a block or a list (${location}), but seal settings must be strings`),
     ),
-    ...twice.map((key) => errorFinding('seal', `${key} is set twice (${place})`)),
+    ...twice.map((key) => errorFinding('seal', `${key} is set twice (${location})`)),
     ...[...settings]
       .filter(([key, value]) => /(?:^|_)pin$/.test(key) && !/^(?:file|env):\/\//.test(value))
       .map(([key]) =>
         warningFinding(
           PIN_CHECK,
-          `${key} is stored in the configuration in plaintext (${place})`,
+          `${key} is stored in the configuration in plaintext (${location})`,
           `The PIN is exposed to every user who can read the file. ${fix}`,
         ),
       ),
@@ -152,7 +154,7 @@ function checkStanzaSyntax(
 
 function checkPluginStanza(
   { pluginDirectory, plugins }: ServerConfig,
-  { type, place }: ParsedSealStanza,
+  { type, location }: ParsedSealStanza,
   plugin: PluginStanza | undefined,
   server: ServerVariant,
 ): Finding[] {
@@ -162,13 +164,13 @@ function checkPluginStanza(
       type === 'pkcs11'
         ? 'OpenBao 2.7 and later needs a plugin for PKCS#11: see quorate hsm plugin install and quorate hsm config.'
         : `Add the stanza that quorate hsm plugin install prints. Its name must match the seal's type.`;
-    return [errorFinding('plugin', `there is no plugin "kms" "${type}" stanza for the seal (${place})`, hint)];
+    return [errorFinding('plugin', `there is no plugin "kms" "${type}" stanza for the seal (${location})`, hint)];
   }
   if (server === 'vault') {
     return [
       errorFinding(
         'plugin',
-        `this server does not support plugin "kms" stanzas (${plugin.place})`,
+        `this server does not support plugin "kms" stanzas (${plugin.location})`,
         'Use OpenBao 2.6 or later.',
       ),
     ];
@@ -177,7 +179,7 @@ function checkPluginStanza(
   const others = plugins.filter((one) => one !== plugin && one.name === plugin.name);
   if (others.length > 0) {
     // "cannot register several versions of plugin" (OpenBao 2.7.2)
-    const locations = [...others, plugin].map((one) => one.place).join(', ');
+    const locations = [...others, plugin].map((one) => one.location).join(', ');
     findings.push(
       errorFinding(
         'plugin',
@@ -198,12 +200,12 @@ function checkPluginStanza(
     findings.push(errorFinding('plugin', 'plugin_directory is not an absolute path'));
   }
   if (plugin.command === undefined) {
-    if (plugin.image === undefined) findings.push(errorFinding('plugin', `command is missing (${plugin.place})`));
+    if (plugin.image === undefined) findings.push(errorFinding('plugin', `command is missing (${plugin.location})`));
   } else if (plugin.command.includes('/')) {
     findings.push(
       errorFinding(
         'plugin',
-        `command contains a / (${plugin.place})`,
+        `command contains a / (${plugin.location})`,
         'Set command to the name of a file in plugin_directory.',
       ),
     );
@@ -212,7 +214,7 @@ function checkPluginStanza(
     findings.push(
       errorFinding(
         'plugin',
-        `sha256sum is not a SHA-256 digest (${plugin.place})`,
+        `sha256sum is not a SHA-256 digest (${plugin.location})`,
         'Use the value that quorate hsm plugin install prints.',
       ),
     );
@@ -225,20 +227,20 @@ function checkSealSettings(
   server: ServerVariant,
   serverEnv: Environment,
 ): SettingFinding[] {
-  const { type, place } = hsmSeal.seal;
+  const { type, location } = hsmSeal.seal;
   if (type === 'pkcs11') {
     const findings = checkPkcs11Settings(hsmSeal.seal, server);
     if (findings.length > 0) return findings;
   }
   const source = findSettingsSource(hsmSeal, server, serverEnv);
   const problems = source === undefined ? [] : validateSealSettings(...source).problems;
-  return problems.map(({ message, ...rest }) => ({ ...errorFinding('seal', `${message} (${place})`), ...rest }));
+  return problems.map(({ message, ...rest }) => ({ ...errorFinding('seal', `${message} (${location})`), ...rest }));
 }
 
 function checkPkcs11Settings(seal: ParsedSealStanza, server: ServerVariant): SettingFinding[] {
-  const { settings, place } = seal;
+  const { settings, location } = seal;
   const reportMissing = (missingSetting: string, detail = ''): SettingFinding => ({
-    ...errorFinding('seal', `${missingSetting} is missing${detail} (${place})`),
+    ...errorFinding('seal', `${missingSetting} is missing${detail} (${location})`),
     missingSetting,
   });
   const knownKeys = server === 'vault' ? [...PKCS11_SEAL_SETTINGS, ...MULTISEAL_SETTINGS] : PKCS11_SEAL_SETTINGS;
@@ -249,7 +251,7 @@ function checkPkcs11Settings(seal: ParsedSealStanza, server: ServerVariant): Set
   const selectsToken = ['slot', 'token_label', 'serial'].some((key) => settings.has(key));
   return [
     ...unknown.map((key) =>
-      errorFinding('seal', `a pkcs11 seal has no setting ${JSON.stringify(key.slice(0, 40))} (${place})`),
+      errorFinding('seal', `a pkcs11 seal has no setting ${JSON.stringify(key.slice(0, 40))} (${location})`),
     ),
     ...missing.map((key) => reportMissing(key)),
     ...(selectsToken ? [] : [reportMissing('token_label', '; set it or slot')]),
@@ -286,7 +288,7 @@ function checkMultiseal(
   server: ServerVariant,
 ): Finding[] {
   if (active.length < 2) return [];
-  const locations = active.map(({ place }) => place).join(', ');
+  const locations = active.map(({ location }) => location).join(', ');
   const count = `${active.length} seals are active (${locations})`;
   if (server !== 'vault') {
     return [errorFinding('seal', count, 'Keep only one seal. During a migration, set disabled = true in the old one.')];
@@ -308,10 +310,10 @@ function checkMultiseal(
       : []),
     ...active
       .filter(({ settings }) => !/^\d+$/.test(settings.get('priority') ?? ''))
-      .map(({ place }) =>
+      .map(({ location }) =>
         errorFinding(
           'seal',
-          `priority is missing or not a number (${place})`,
+          `priority is missing or not a number (${location})`,
           'Set a priority for each seal; 1 is tried first.',
         ),
       ),
@@ -344,7 +346,7 @@ export function listSettingsOverridingKeyLabel(
 
 /** Warns about variables that override a `quorate-kms` stanza. They are usually left over from another seal. */
 export function checkEnvironmentOverrides(
-  { settings, place }: ParsedSealStanza,
+  { settings, location }: ParsedSealStanza,
   envSettings: readonly SealSettingFromEnvVariable[],
 ): readonly Finding[] {
   return envSettings
@@ -352,21 +354,21 @@ export function checkEnvironmentOverrides(
     .map(({ variable, key }) =>
       warningFinding(
         'environment',
-        `${variable} overrides ${key} in the stanza (${place})`,
+        `${variable} overrides ${key} in the stanza (${location})`,
         "Remove the variable from the server's environment, unless this is intended.",
       ),
     );
 }
 
 /** Warns about a shared `key_label` that every HSM token overrides, so that changing it has no effect. */
-function checkUnusedKeyLabel({ settings, place }: ParsedSealStanza): readonly Finding[] {
+function checkUnusedKeyLabel({ settings, location }: ParsedSealStanza): readonly Finding[] {
   const tokens = new Set([...settings.keys()].flatMap((key) => /^(token\d+)_/.exec(key)?.[1] ?? []));
   if (tokens.size === 0 || !settings.has('key_label')) return [];
   if (![...tokens].every((token) => (settings.get(`${token}_key_label`) ?? '') !== '')) return [];
   return [
     warningFinding(
       'seal',
-      `the shared key_label is not used: each HSM token has its own key label (${place})`,
+      `the shared key_label is not used: each HSM token has its own key label (${location})`,
       'Remove either the shared key_label or the per-token ones.',
     ),
   ];

@@ -121,7 +121,7 @@ export async function testKmsPlugin(
       args: plugin.args,
       env,
       ...omitUndefined({ sha256: plugin.sha256, user }),
-      timeout: PLUGIN_TIMEOUT_MS,
+      timeoutMs: PLUGIN_TIMEOUT_MS,
     });
     await client.setConfig(Object.fromEntries(seal.settings));
     const type = await client.type();
@@ -218,9 +218,9 @@ export function checkRunningPlugins(program: string): readonly Finding[] {
   });
 }
 
-function describePluginState(pid: number, { missing, away }: SealHealth): Finding[] {
+function describePluginState(pid: number, { missing, unreachable }: SealHealth): Finding[] {
   const subject = `the running plugin (process ${pid})`;
-  if (missing.length + away.length === 0) return [okFinding('running', `${subject} can use all HSM tokens`)];
+  if (missing.length + unreachable.length === 0) return [okFinding('running', `${subject} can use all HSM tokens`)];
   return [
     ...(missing.length === 0
       ? []
@@ -231,6 +231,8 @@ function describePluginState(pid: number, { missing, away }: SealHealth): Findin
             'Once all HSM tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
           ),
         ]),
-    ...(away.length === 0 ? [] : [warningFinding('running', `${subject} gets no response from ${away.join(', ')}`)]),
+    ...(unreachable.length === 0
+      ? []
+      : [warningFinding('running', `${subject} gets no response from ${unreachable.join(', ')}`)]),
   ];
 }

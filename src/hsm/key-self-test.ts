@@ -122,9 +122,9 @@ async function runRoundTrips<Text>(
   for (let round = 1; round <= rounds; round += 1) {
     const plaintext = randomFillSync(new Uint8Array(PLAINTEXT_BYTES));
     const text = await encrypt(plaintext);
-    times.encrypt.push(library.lastDuration());
+    times.encrypt.push(library.lastDurationMs());
     assertRoundTrip(plaintext, await decrypt(text));
-    times.decrypt.push(library.lastDuration());
+    times.decrypt.push(library.lastDurationMs());
     if (round < rounds) continue;
     const tamperedTexts = Object.entries(tampered(text));
     for (const [part, one] of tamperedTexts) await assertTamperingRejected(part, () => decrypt(one));

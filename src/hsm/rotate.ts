@@ -80,12 +80,12 @@ export interface CurrentSealKey {
  * @throws QuorateError as `logInToHsmOnce` and `findHsmKey`.
  */
 export async function readCurrentSealKeys(
-  { tokens, timeout }: Pick<SealSettings, 'tokens' | 'timeout'>,
+  { tokens, timeoutSeconds }: Pick<SealSettings, 'tokens' | 'timeoutSeconds'>,
   connection: HsmConnectionContext,
 ): Promise<ReadonlyMap<string, CurrentSealKey>> {
   const currentKeys = new Map<string, CurrentSealKey>();
   for (const settings of tokens) {
-    const library = await ignoreUnavailable(connection.open(settings.lib, { timeout: timeout * 1000 }));
+    const library = await ignoreUnavailable(connection.open(settings.lib, { timeoutMs: timeoutSeconds * 1000 }));
     if (library === undefined) continue;
     try {
       const token = await ignoreUnavailable(findConfiguredHsmToken(library, settings));

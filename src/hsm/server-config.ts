@@ -14,7 +14,7 @@ export interface PluginStanza {
   readonly sha256: string | undefined;
   readonly args: readonly string[];
   readonly env: readonly string[];
-  readonly place: string;
+  readonly location: string;
 }
 
 /** A `seal "TYPE"` stanza. Its settings are strings, as the server passes them to a plugin. */
@@ -26,7 +26,7 @@ export interface ParsedSealStanza {
   /** Keys that are set twice. */
   readonly twice: readonly string[];
   readonly disabled: boolean;
-  readonly place: string;
+  readonly location: string;
 }
 
 export interface ServerConfig {
@@ -75,14 +75,14 @@ export function parseServerConfig(files: readonly { readonly name: string; reado
           sha256: findString(body, 'sha256sum'),
           args: findStringList(body, 'args'),
           env: findStringList(body, 'env'),
-          place: formatLocation(name, line),
+          location: formatLocation(name, line),
         })),
     ),
     seals: roots.flatMap(({ name, root }) =>
       findHclBlocks(root, 'seal', 1).map(({ labels, body, line }) => ({
         type: labels[0] ?? '',
         ...readStanzaSettings(body, formatLocation(name, line)),
-        place: formatLocation(name, line),
+        location: formatLocation(name, line),
       })),
     ),
   };
@@ -215,9 +215,9 @@ export function applySealTypeVariable(
   const type = serverEnv[name] ?? '';
   if (type === '') return seals;
   if (seals.every(({ disabled }) => disabled))
-    return [...seals, { type, settings: new Map(), nested: [], twice: [], disabled: false, place: name }];
+    return [...seals, { type, settings: new Map(), nested: [], twice: [], disabled: false, location: name }];
   return seals.map((seal) =>
-    seal.disabled || seal.type === type ? seal : { ...seal, type, place: `${seal.place}, type from ${name}` },
+    seal.disabled || seal.type === type ? seal : { ...seal, type, location: `${seal.location}, type from ${name}` },
   );
 }
 

@@ -199,9 +199,9 @@ export class ThrowawayCluster {
 
   /** Deletes a stopped peer's data, so that it starts uninitialised. */
   async wipe(index: number): Promise<void> {
-    const { running, place } = this.#process(index);
-    if (running) throw new QuorateError('bug', `${place.name} must be stopped before its data is deleted`);
-    const data = join(place.folder, PEER_FILES.data);
+    const { running, settings } = this.#process(index);
+    if (running) throw new QuorateError('bug', `${settings.name} must be stopped before its data is deleted`);
+    const data = join(settings.folder, PEER_FILES.data);
     await rm(data, { recursive: true, force: true });
     await mkdir(data, { mode: 0o700 });
   }

@@ -33,11 +33,11 @@ export interface ServerLaunchOptions {
 }
 
 export class ServerProcess {
-  readonly place: ServerSettings;
+  readonly settings: ServerSettings;
   #child: ChildProcess | undefined;
 
   constructor(settings: ServerSettings) {
-    this.place = settings;
+    this.settings = settings;
   }
 
   get running(): boolean {
@@ -53,8 +53,8 @@ export class ServerProcess {
    * @throws QuorateError `program-failed` if the process cannot be created.
    */
   async spawn(registerWithWatchdog: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
-    if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
-    const { folder, binary, environment } = this.place;
+    if (this.running) throw new QuorateError('bug', `${this.settings.name} is running already`);
+    const { folder, binary, environment } = this.settings;
     const log = await open(join(folder, PEER_FILES.log), 'a', 0o600);
     try {
       const child = spawn(
@@ -77,7 +77,7 @@ export class ServerProcess {
         },
       );
       this.#child = child;
-      await startProcessUnderWatchdog(child, this.place.name, registerWithWatchdog);
+      await startProcessUnderWatchdog(child, this.settings.name, registerWithWatchdog);
     } finally {
       await log.close();
     }
@@ -88,11 +88,11 @@ export class ServerProcess {
    * @throws QuorateError `program-failed` with the end of its log if it exits or takes over 2 minutes; `cancelled`.
    */
   async listening(signal?: AbortSignal): Promise<void> {
-    const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
+    const secureContext = createSecureContext({ ca: await readTextFile(this.settings.caFile) });
     const check = async (): Promise<boolean> => {
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
       if (!this.running) throw await this.#describeFailure('exited while starting');
-      return acceptsTlsConnections(this.place.port, secureContext);
+      return acceptsTlsConnections(this.settings.port, secureContext);
     };
     const isListening = await pollUntil(check, Boolean, { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS });
     if (!isListening) throw await this.#describeFailure('is not listening after 2 minutes');
@@ -119,7 +119,7 @@ export class ServerProcess {
   }
 
   #describeFailure(problem: string): Promise<QuorateError> {
-    return describeServerFailure(`${this.place.name} ${problem}`, join(this.place.folder, PEER_FILES.log));
+    return describeServerFailure(`${this.settings.name} ${problem}`, join(this.settings.folder, PEER_FILES.log));
   }
 }
 

@@ -31,8 +31,8 @@ export interface SoftHsmSeal {
   /** The labels of the tokens, in the order of the configuration. */
   readonly labels: readonly string[];
   /** Removes a token, to simulate an HSM failure. */
-  takeAway(label: string): Promise<void>;
-  putBack(label: string): Promise<void>;
+  disconnect(label: string): Promise<void>;
+  reconnect(label: string): Promise<void>;
   /**
    * Creates the token `newLabel` with the same key label.
    * @returns `configuration` with `newLabel` in place of `label`.
@@ -97,8 +97,8 @@ export async function createSoftHsmSeal(
     seal: [...(await dependencies.install(plugins)), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n'),
     environment,
     labels,
-    takeAway: (label) => move(label, tokens, removedTokens),
-    putBack: (label) => move(label, removedTokens, tokens),
+    disconnect: (label) => move(label, tokens, removedTokens),
+    reconnect: (label) => move(label, removedTokens, tokens),
     replace: async (label, newLabel, configuration) => {
       await createTokens(newLabel);
       return configuration
@@ -160,7 +160,7 @@ export async function rehearseAutoUnseal(
     return;
   }
   say(`Restarting every peer without the HSM token ${last}: the other two HSM tokens unseal them, without key shares`);
-  await seal.takeAway(last);
+  await seal.disconnect(last);
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
 
@@ -181,8 +181,8 @@ export async function rehearseAutoUnseal(
   await waitForReencryption(context, cluster, peers, logsBeforeRestart);
 
   say(`Restarting every peer with only ${replacementLabel}: one HSM token is not enough, so they stay sealed`);
-  await seal.takeAway(first);
-  await seal.takeAway(second);
+  await seal.disconnect(first);
+  await seal.disconnect(second);
   const previousLogs = await readPeerLogs(cluster);
   await restartAllPeers(cluster);
   await waitUntil('the peers to report missing HSM tokens', signal, async () =>
@@ -196,9 +196,9 @@ export async function rehearseAutoUnseal(
     }
   }
   say(`The HSM token ${second} is back: together with ${replacementLabel} it unseals the peers, without a restart`);
-  await seal.putBack(second);
+  await seal.reconnect(second);
   await waitUntilAllUnsealed(peers, signal);
-  await seal.putBack(first);
+  await seal.reconnect(first);
   say('All HSM tokens are back: restarting every peer, so that the servers encrypt with each of them again');
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);

@@ -59,7 +59,7 @@ export async function openPkcs11Module(
   const timeout = values.timeout ?? '60';
   if (!/^[1-9]\d{0,3}$/.test(timeout)) throw new QuorateError('usage', '--timeout must be a number of seconds');
   const path = modulePath.includes('/') ? resolve(context.cwd, modulePath) : modulePath;
-  return createPkcs11Opener(context)(path, { timeout: Number(timeout) * 1000 });
+  return createPkcs11Opener(context)(path, { timeoutMs: Number(timeout) * 1000 });
 }
 
 /**

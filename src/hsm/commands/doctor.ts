@@ -223,7 +223,7 @@ async function checkSeal(
   const env = buildPluginEnvironment(plugin, known);
   const { open } = createHsmConnectionContext(context, env, as);
   // Use the same timeouts as the server's seal.
-  const timeouts = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
+  const timeouts = { timeoutMs: settings.timeoutSeconds * 1000, openTimeoutMs: OPEN_TIMEOUT_MS };
   const tokenOptions: HsmTokenCheckOptions = {
     env,
     user,

@@ -38,8 +38,8 @@ export interface SealSettings {
   readonly threshold: number;
   /** The number of HSM tokens that encryption requires. A blob encrypted with fewer than all tolerates fewer losses. */
   readonly encryptMin: number;
-  /** The timeout for one HSM token operation, in seconds. */
-  readonly timeout: number;
+  /** The timeout for one HSM token operation. */
+  readonly timeoutSeconds: number;
 }
 
 /** Formats an HSM token and its key for messages: `hsm-a/seal`. */
@@ -177,7 +177,7 @@ export function validateSealSettings(
     problems.push({ message: 'threshold is missing: set it to the number of HSM tokens required to decrypt' });
   const threshold = readBoundedInteger('threshold', 1, count, 1);
   const encryptMin = readBoundedInteger('encrypt_min', threshold, count, count);
-  const timeout = readBoundedInteger('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
+  const timeoutSeconds = readBoundedInteger('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
     problems.push({
@@ -188,7 +188,7 @@ export function validateSealSettings(
     const variables = envSettings.map(({ variable }) => variable).join(', ');
     if (variables !== '') problems.push({ message: `the environment sets ${variables}, which overrides the stanza` });
   }
-  return { settings: { tokens, threshold, encryptMin, timeout }, problems };
+  return { settings: { tokens, threshold, encryptMin, timeoutSeconds }, problems };
 }
 
 /** A setting of a seal that comes from its environment. */

@@ -20,12 +20,12 @@ interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly log: PluginLogger;
   /** Called with the merged health of all seals whenever it changes. */
-  readonly tell: (state: SealHealth) => void;
+  readonly onHealthChange: (state: SealHealth) => void;
   readonly program: HsmWorkerScript;
   /**
    * Called with the PIN sources before any library is loaded, so that library output containing a PIN is not logged.
    */
-  readonly keepBack: (pins: readonly PinSource[]) => void;
+  readonly registerPinSources: (pins: readonly PinSource[]) => void;
   /** Called when the server asks the process to exit. */
   readonly shutdown: () => void;
 }
@@ -38,7 +38,7 @@ const SERVING = 1;
 export function createKmsMethods(dependencies: WrapperDependencies): GrpcMethods {
   const seals = new Map<string, HsmSeal>();
   const { log } = dependencies;
-  const states = new SealHealthAggregator(dependencies.tell);
+  const states = new SealHealthAggregator(dependencies.onHealthChange);
 
   const getSeal = (id: string): HsmSeal => {
     const seal = seals.get(id);
@@ -57,15 +57,16 @@ export function createKmsMethods(dependencies: WrapperDependencies): GrpcMethods
   const setConfig: GrpcUnaryHandler = async (bytes) => {
     const { config, disallowEnvironment } = decodeKmsWrapperRequest(bytes).options;
     const id = randomUUID();
-    const seal = await configure(config, disallowEnvironment, { ...dependencies, tell: states.add(id) }).catch(
-      (error: unknown) => {
-        states.remove(id);
-        throw error;
-      },
-    );
+    const seal = await configure(config, disallowEnvironment, {
+      ...dependencies,
+      onHealthChange: states.add(id),
+    }).catch((error: unknown) => {
+      states.remove(id);
+      throw error;
+    });
     seals.set(id, seal);
     log('info', `configured: ${seal.description}`);
-    void seal.lookAhead();
+    void seal.runStartupSelfTest();
     return encodeSetConfigResponse(id, { tokens: seal.description });
   };
 
@@ -113,12 +114,12 @@ export function createKmsMethods(dependencies: WrapperDependencies): GrpcMethods
 async function configure(
   config: ReadonlyMap<string, string>,
   disallowEnvironment: boolean,
-  { env, log, tell, program, keepBack }: WrapperDependencies,
+  { env, log, onHealthChange, program, registerPinSources }: WrapperDependencies,
 ): Promise<HsmSeal> {
   const settings = parseSealSettings(config, env, disallowEnvironment);
-  keepBack(settings.tokens.map(({ pin }) => pin));
-  const tokens = settings.tokens.map((one) => new HsmTokenClient(one, program, settings.timeout * 1000));
-  const seal = new HsmSeal(settings, tokens, log, tell);
+  registerPinSources(settings.tokens.map(({ pin }) => pin));
+  const tokens = settings.tokens.map((one) => new HsmTokenClient(one, program, settings.timeoutSeconds * 1000));
+  const seal = new HsmSeal(settings, tokens, log, onHealthChange);
   try {
     await seal.load();
     return seal;

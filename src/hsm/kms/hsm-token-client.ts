@@ -75,7 +75,7 @@ export class HsmTokenClient {
     try {
       return await worker.ask(operation, details);
     } catch (error) {
-      if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || worker.isMute) throw error;
+      if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || worker.isUnresponsive) throw error;
       // A concurrent call may already have reinitialised it.
       if (reinitialisations === this.#reinitialisations) await this.#reinitialise();
       return this.#getResponsiveWorker().ask(operation, details);
@@ -92,7 +92,7 @@ export class HsmTokenClient {
    * @throws QuorateError `hsm-failed` while an overdue response may still arrive.
    */
   #getResponsiveWorker(): HsmTokenWorker {
-    const overdueMs = this.#worker?.silence;
+    const overdueMs = this.#worker?.overdueMs;
     if (overdueMs !== undefined) {
       if (overdueMs <= MAX_SILENT_TIMEOUTS * this.#timeoutMs) {
         throw new OverdueResponseError(overdueMs);
@@ -122,10 +122,10 @@ export class HsmTokenClient {
 
   #start(): HsmTokenWorker {
     if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
-    const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeoutMs };
+    const data = { settings: this.settings, pins: this.#pins, timeoutMs: this.#timeoutMs };
     const kind = canLoadInProcess(this.settings.lib) ? this.#kind : 'process';
     const worker = new HsmTokenWorker(kind, this.#program, data, {
-      learnt: (pins) => {
+      onPinHistoryChange: (pins) => {
         if (this.#worker === worker) this.#pins = pins;
       },
       ended: () => {

@@ -23,7 +23,7 @@ interface TokenOutage {
   readonly failed: TokenFailure;
   /** The timer of the next probe, set once an operation has skipped the HSM token. */
   timer?: NodeJS.Timeout;
-  pause: number;
+  probeDelayMs: number;
 }
 
 /**
@@ -100,7 +100,7 @@ export class HsmTokenGroup {
         this.#markAvailable(token);
         this.#health.refused(token.name, message);
       } else {
-        this.#outages.set(token, { pause: FIRST_PROBE_DELAY_MS, ...this.#outages.get(token), failed });
+        this.#outages.set(token, { probeDelayMs: FIRST_PROBE_DELAY_MS, ...this.#outages.get(token), failed });
         this.#health.failed(token.name, message, error instanceof OverdueResponseError ? 'overdue' : message);
       }
       return failed;
@@ -119,10 +119,10 @@ export class HsmTokenGroup {
         const ongoing = this.#outages.get(token);
         if (ongoing === undefined || this.#closed) return;
         delete ongoing.timer;
-        ongoing.pause = Math.min(ongoing.pause * 2, MAX_PROBE_DELAY_MS);
+        ongoing.probeDelayMs = Math.min(ongoing.probeDelayMs * 2, MAX_PROBE_DELAY_MS);
         this.#scheduleProbe(token, ongoing);
       });
-    }, outage.pause).unref();
+    }, outage.probeDelayMs).unref();
   }
 }
 

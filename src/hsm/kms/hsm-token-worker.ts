@@ -25,12 +25,12 @@ interface PendingRequest {
   readonly settle: (reply: HsmWorkerReply) => void;
   readonly giveUp: () => void;
   /** The deadline in milliseconds since 1970; Infinity after `giveUp` has been called. */
-  limit: number;
+  deadlineMs: number;
 }
 
 interface WorkerEvents {
   /** Called when the PIN attempt history changes. */
-  readonly learnt: (pins: PinAttemptHistory) => void;
+  readonly onPinHistoryChange: (pins: PinAttemptHistory) => void;
   readonly ended: () => void;
 }
 
@@ -48,15 +48,15 @@ export class HsmTokenWorker {
   /** The time at which the timer fires. */
   #timerDeadline = Infinity;
 
-  /** @param timeout for one operation, in milliseconds. */
+  /** @param timeoutMs for one operation. */
   constructor(
     kind: 'thread' | 'process',
     program: HsmWorkerScript,
-    { timeout, ...data }: Omit<HsmWorkerStartupData, 'addon'> & { readonly timeout: number },
-    { learnt, ended }: WorkerEvents,
+    { timeoutMs, ...data }: Omit<HsmWorkerStartupData, 'addon'> & { readonly timeoutMs: number },
+    { onPinHistoryChange, ended }: WorkerEvents,
   ) {
     this.isProcess = kind === 'process';
-    this.#timeoutMs = timeout;
+    this.#timeoutMs = timeoutMs;
     const addon = program.unpackAddon();
     const start = this.isProcess ? startProcess : startThread;
     this.#host = start(
@@ -64,7 +64,7 @@ export class HsmTokenWorker {
       { ...data, addon: addon.path },
       (message: HsmWorkerReply | PinAttemptHistoryMessage) => {
         if ('pins' in message) {
-          learnt(message.pins);
+          onPinHistoryChange(message.pins);
           return;
         }
         if (!this.#hasResponded) addon.done();
@@ -83,12 +83,12 @@ export class HsmTokenWorker {
   }
 
   /** Milliseconds since an overdue request was sent; undefined if none is overdue. */
-  get silence(): number | undefined {
+  get overdueMs(): number | undefined {
     return this.#overdueSince === undefined ? undefined : Date.now() - this.#overdueSince;
   }
 
   /** Whether the worker has exited or hangs, so that another request would be pointless. */
-  get isMute(): boolean {
+  get isUnresponsive(): boolean {
     return this.#hasExited || this.#overdueSince !== undefined;
   }
 
@@ -100,16 +100,16 @@ export class HsmTokenWorker {
     operation: O,
     details: HsmWorkerMethods[O]['ask'],
   ): Promise<HsmWorkerMethods[O]['answer']> {
-    const timeout = this.#hasResponded ? this.#timeoutMs : Math.max(this.#timeoutMs, LOAD_TIMEOUT_MS);
+    const timeoutMs = this.#hasResponded ? this.#timeoutMs : Math.max(this.#timeoutMs, LOAD_TIMEOUT_MS);
     return new Promise((resolve, reject) => {
       const id = (this.#lastRequestId += 1);
       const sentAt = Date.now();
       this.#pending.set(id, {
-        limit: sentAt + timeout,
+        deadlineMs: sentAt + timeoutMs,
         giveUp: () => {
           this.#overdueSince ??= sentAt;
           reject(
-            new QuorateError('hsm-failed', `no response within ${timeout / 1000} s: the PKCS#11 library is hanging`),
+            new QuorateError('hsm-failed', `no response within ${timeoutMs / 1000} s: the PKCS#11 library is hanging`),
           );
         },
         settle: (reply) => {
@@ -119,7 +119,7 @@ export class HsmTokenWorker {
         },
       });
       this.#host.post({ id, operation, ...details } as Parameters<TokenHost['post']>[0]);
-      this.#scheduleTimeout(sentAt + timeout);
+      this.#scheduleTimeout(sentAt + timeoutMs);
     });
   }
 
@@ -141,10 +141,10 @@ export class HsmTokenWorker {
       const now = Date.now();
       let next = Infinity;
       for (const pending of this.#pending.values()) {
-        if (pending.limit > now) {
-          next = Math.min(next, pending.limit);
+        if (pending.deadlineMs > now) {
+          next = Math.min(next, pending.deadlineMs);
         } else {
-          pending.limit = Infinity;
+          pending.deadlineMs = Infinity;
           pending.giveUp();
         }
       }

@@ -19,7 +19,7 @@ interface PinRejection {
   readonly code: ErrorCode;
   readonly message: string;
   /** The time at which this PIN may be tried once more, in milliseconds since 1970. */
-  readonly again?: number;
+  readonly retryAtMs?: number;
 }
 
 /**
@@ -68,9 +68,9 @@ export class PinLockoutGuard {
     const digest = pin.expose((bytes) => createHmac('sha256', salt).update(bytes).digest('hex'));
     this.#resolveUnanswered(token);
     const refused = this.#history.refused.get(digest);
-    if (refused !== undefined && (refused.again ?? Infinity) > Date.now()) {
+    if (refused !== undefined && (refused.retryAtMs ?? Infinity) > Date.now()) {
       const retryNote =
-        refused.again !== undefined
+        refused.retryAtMs !== undefined
           ? 'quorate-kms will try it once more in a few seconds'
           : `quorate-kms will not try this PIN again${refused.code === 'pin-unclear' ? ' until the server is restarted' : ''}`;
       throw new QuorateError(refused.code, `${refused.message}; ${retryNote}`);
@@ -137,9 +137,9 @@ export class PinLockoutGuard {
   ): void {
     const refused = new Map(this.#history.refused);
     const isFirst = digest !== undefined && !refused.has(digest);
-    const again =
-      code === 'pin-unclear' && isFirst && retryDelayMs !== undefined ? { again: Date.now() + retryDelayMs } : {};
-    if (digest !== undefined) refused.set(digest, { code, message, ...again });
+    const retry =
+      code === 'pin-unclear' && isFirst && retryDelayMs !== undefined ? { retryAtMs: Date.now() + retryDelayMs } : {};
+    if (digest !== undefined) refused.set(digest, { code, message, ...retry });
     this.#history = { ...this.#history, refused };
     this.#update({});
   }

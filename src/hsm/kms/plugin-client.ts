@@ -34,7 +34,7 @@ export interface PluginLaunchOptions {
   /** The user to run the plugin as, if quorate runs as root. */
   readonly user?: UnixUserAndGroupIds;
   /** The timeout in milliseconds for the start and for each call. Default 60 s, as in the server. */
-  readonly timeout?: number;
+  readonly timeoutMs?: number;
 }
 
 const CALL_TIMEOUT_MS = 60_000;
@@ -53,9 +53,9 @@ export class KmsPluginClient {
   #session: ClientHttp2Session | undefined;
   #wrapperId = '';
 
-  private constructor(child: ChildProcess, timeout: number) {
+  private constructor(child: ChildProcess, timeoutMs: number) {
     this.#child = child;
-    this.#timeoutMs = timeout;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
@@ -68,7 +68,7 @@ export class KmsPluginClient {
     env,
     sha256,
     user,
-    timeout = CALL_TIMEOUT_MS,
+    timeoutMs = CALL_TIMEOUT_MS,
   }: PluginLaunchOptions): Promise<KmsPluginClient> {
     await checkDigest(command, sha256);
     const clientCertificate = generatePluginCertificate({ client: true });
@@ -84,7 +84,7 @@ export class KmsPluginClient {
       },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    const plugin = new KmsPluginClient(child, timeout);
+    const plugin = new KmsPluginClient(child, timeoutMs);
     try {
       plugin.#readLog();
       const handshake = await plugin.#handshake();

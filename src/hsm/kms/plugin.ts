@@ -56,14 +56,14 @@ export async function runPlugin(
   const methods = createKmsMethods({
     env,
     log: writeToServerLog,
-    tell: (state) => {
+    onHealthChange: (state) => {
       process.title = formatProcessTitle(program.file, state);
     },
     program: {
       threadCode: () => program.threadCode(),
       unpackAddon: () => program.unpackAddon(folder.path),
     },
-    keepBack: (sources) => {
+    registerPinSources: (sources) => {
       for (const source of sources) pins.add(source);
     },
     shutdown: () => void shutDown(),

@@ -9,7 +9,7 @@ export interface SealHealth {
    */
   readonly missing: readonly string[];
   /** The HSM tokens that did not respond to their last call. */
-  readonly away: readonly string[];
+  readonly unreachable: readonly string[];
 }
 
 /** Merges the health of all seals in the process for its title. A server has two seals during a migration. */
@@ -26,7 +26,7 @@ export class SealHealthAggregator {
    * @returns the function with which the seal reports its state, until it is removed.
    */
   add(id: string): (state: SealHealth) => void {
-    this.#states.set(id, { missing: [], away: [] });
+    this.#states.set(id, { missing: [], unreachable: [] });
     return (state) => {
       if (!this.#states.has(id)) return;
       this.#states.set(id, state);
@@ -43,7 +43,7 @@ export class SealHealthAggregator {
     const union = (select: (state: SealHealth) => readonly string[]): readonly string[] => [
       ...new Set(states.flatMap(select)),
     ];
-    this.#onChange({ missing: union(({ missing }) => missing), away: union(({ away }) => away) });
+    this.#onChange({ missing: union(({ missing }) => missing), unreachable: union(({ unreachable }) => unreachable) });
   }
 }
 
@@ -53,10 +53,10 @@ const NO_RESPONSE_PREFIX = 'no answer from ';
 const MAX_TITLE_LENGTH = 200;
 
 /** @param program the path of the plugin's file. */
-export function formatProcessTitle(program: string, { missing, away }: SealHealth): string {
+export function formatProcessTitle(program: string, { missing, unreachable }: SealHealth): string {
   const parts = [
     ...(missing.length === 0 ? [] : [`${DEGRADED_PREFIX}${missing.join(', ')}`]),
-    ...(away.length === 0 ? [] : [`${NO_RESPONSE_PREFIX}${away.join(', ')}`]),
+    ...(unreachable.length === 0 ? [] : [`${NO_RESPONSE_PREFIX}${unreachable.join(', ')}`]),
   ];
   const state = parts.length === 0 ? 'all tokens' : parts.join('; ');
   return `quorate-kms ${program}: ${state.replace(/\p{C}/gu, '?').slice(0, MAX_TITLE_LENGTH)}`;
@@ -72,5 +72,5 @@ export function parseProcessTitle(commandLine: string, program: string): SealHea
   const parts = commandLine.slice(start.length).replace(/\0+$/, '').split('; ');
   const readNames = (prefix: string): readonly string[] =>
     parts.flatMap((part) => (part.startsWith(prefix) ? part.slice(prefix.length).split(', ') : []));
-  return { missing: readNames(DEGRADED_PREFIX), away: readNames(NO_RESPONSE_PREFIX) };
+  return { missing: readNames(DEGRADED_PREFIX), unreachable: readNames(NO_RESPONSE_PREFIX) };
 }

@@ -123,7 +123,7 @@ export class SealHealthMonitor {
   }
 
   #publish(): void {
-    this.#onChange({ missing: this.#missing, away: [...this.#unreachableTokens.keys()] });
+    this.#onChange({ missing: this.#missing, unreachable: [...this.#unreachableTokens.keys()] });
   }
 }
 

@@ -93,7 +93,7 @@ export class HsmSeal {
    * Runs a round trip on every HSM token and only logs a failure, so that problems that would break sys/init show at
    * start-up. It does not fail, because an initialised server unseals once enough tokens are back.
    */
-  async lookAhead(): Promise<void> {
+  async runStartupSelfTest(): Promise<void> {
     try {
       await this.prove(this.settings.encryptMin);
     } catch (error) {

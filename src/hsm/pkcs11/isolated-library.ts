@@ -28,7 +28,7 @@ export type OutOfProcessPkcs11Library = {
     use: (session: OutOfProcessPkcs11Session) => Promise<T>,
   ): Promise<T>;
   /** Returns the milliseconds that the last call spent in the library, excluding IPC. */
-  lastDuration(): number;
+  lastDurationMs(): number;
   /** Terminates the process. Safe to call twice. */
   readonly close: () => void;
 };
@@ -42,15 +42,15 @@ interface RemoteOptions {
    * The timeout per call in milliseconds; five times that for opening, key generation and token initialisation. Default
    * 60 000.
    */
-  readonly timeout?: number;
+  readonly timeoutMs?: number;
   /** A separate, shorter timeout for opening, in milliseconds. */
-  readonly openTimeout?: number;
+  readonly openTimeoutMs?: number;
 }
 
 /** Like `openPkcs11LibraryInChildProcess`, but defaults to the command's environment. */
 export type Pkcs11LibraryOpener = (
   path: string,
-  options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,
+  options?: Partial<Pick<RemoteOptions, 'timeoutMs' | 'openTimeoutMs' | 'env' | 'user'>>,
 ) => Promise<OutOfProcessPkcs11Library>;
 
 const LIBRARY_METHODS: readonly Pkcs11LibraryMethod[] = [
@@ -115,7 +115,7 @@ export async function openPkcs11LibraryInChildProcess(
     await host.ask('process', 'openLibrary', [path, options.user]);
   } catch (error) {
     host.end();
-    throw isQuorateError(error) ? await host.withWords(error) : error;
+    throw isQuorateError(error) ? await host.withLibraryOutput(error) : error;
   }
   const methods = Object.fromEntries(
     LIBRARY_METHODS.map((method) => [method, (...args: unknown[]) => host.ask('library', method, args)]),
@@ -135,7 +135,7 @@ export async function openPkcs11LibraryInChildProcess(
         await host.ask(id, 'close', []).catch(() => undefined);
       }
     },
-    lastDuration: () => host.lastDuration,
+    lastDurationMs: () => host.lastDurationMs,
     close: () => {
       host.end();
     },
@@ -157,14 +157,14 @@ class LibraryHostProcess {
   readonly #child: ChildProcess;
   readonly #output: LibraryOutput;
   readonly #pending = new Map<number, PendingCall>();
-  lastDuration = 0;
+  lastDurationMs = 0;
   #lastRequestId = 0;
   #closedError: QuorateError | undefined;
 
-  constructor(path: string, { env, signal, timeout = DEFAULT_TIMEOUT_MS, openTimeout }: RemoteOptions) {
+  constructor(path: string, { env, signal, timeoutMs = DEFAULT_TIMEOUT_MS, openTimeoutMs }: RemoteOptions) {
     this.#path = path;
-    this.#timeoutMs = timeout;
-    this.#openTimeoutMs = openTimeout;
+    this.#timeoutMs = timeoutMs;
+    this.#openTimeoutMs = openTimeoutMs;
     this.#signal = signal;
     const file = import.meta.filename.endsWith('.ts') ? 'host.ts' : 'pkcs11-host.cjs';
     this.#child = fork(join(import.meta.dirname, file), [path], {
@@ -235,7 +235,7 @@ class LibraryHostProcess {
     const pending = this.#pending.get(reply.id);
     if (pending === undefined) return;
     this.#pending.delete(reply.id);
-    this.lastDuration = reply.ms;
+    this.lastDurationMs = reply.ms;
     clearTimeout(pending.timer);
     if ('value' in reply) {
       pending.resolve(reply.value);
@@ -263,7 +263,7 @@ class LibraryHostProcess {
   }
 
   /** Waits for the library's remaining output, and adds it to the error. */
-  async withWords(error: QuorateError): Promise<QuorateError> {
+  async withLibraryOutput(error: QuorateError): Promise<QuorateError> {
     await this.#output.whole();
     return this.#output.added(error);
   }

@@ -27,7 +27,7 @@ interface ClusterRouting {
   readonly progress: ReplicationIndex;
   peer: Peer;
   /** Local time of the last leader lookup. */
-  looked: number;
+  leaderCheckedAtMs: number;
 }
 
 /**
@@ -36,7 +36,7 @@ interface ClusterRouting {
  * @param peers the cluster's peers, including `login.peer`, which is presumed to be the active node.
  */
 export function openClusterSession(login: PeerSession, peers: readonly Peer[]): ClusterSession {
-  return createRoutedSession({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
+  return createRoutedSession({ peers, progress: {}, peer: login.peer, leaderCheckedAtMs: Date.now() }, login);
 }
 
 function createRoutedSession(routing: ClusterRouting, login: PeerSession): ClusterSession {
@@ -105,12 +105,16 @@ async function sendToActiveNode(
       [routing.peer, ...peers.filter((one) => one !== routing.peer)],
       signal,
     );
-    routing.looked = Date.now();
+    routing.leaderCheckedAtMs = Date.now();
     const moved = leader !== undefined && leader !== routing.peer;
     if (moved) routing.peer = leader;
     return { moved, elects: leader === undefined && hopeful };
   };
-  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - routing.looked > LEADER_CACHE_TTL_MS)
+  if (
+    peers.length > 1 &&
+    !(isRead(method) && repeatable) &&
+    Date.now() - routing.leaderCheckedAtMs > LEADER_CACHE_TTL_MS
+  )
     await refreshLeader();
   let waitedMs = 0;
   for (let leaderChanges = 0; ;) {
@@ -134,7 +138,7 @@ async function sendToActiveNode(
       waitedMs >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)
     ) {
       if ('reply' in outcome) return outcome.reply;
-      throw outcome.fault;
+      throw outcome.error;
     }
     await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
       throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');
@@ -144,7 +148,7 @@ async function sendToActiveNode(
 }
 
 /** A response, or the error of a request that had no effect or is safe to resend. */
-type Outcome = { readonly reply: VaultResponse } | { readonly fault: QuorateError };
+type Outcome = { readonly reply: VaultResponse } | { readonly error: QuorateError };
 
 async function attemptRequest(
   options: VaultRequestOptions,
@@ -165,7 +169,7 @@ async function attemptRequest(
     // balancer.
     const isRedirected = error.code === 'server-redirect' && isCluster;
     const isUnreachable = error.code === 'server-unreachable' || error.code === 'server-timeout';
-    if (isRedirected || (isUnreachable && (repeatable || !state.sent))) return { fault: error };
+    if (isRedirected || (isUnreachable && (repeatable || !state.sent))) return { error };
     throw error;
   }
 }

@@ -13,7 +13,7 @@ const formatCaHint = (): string =>
 /** Messages by Node or OpenSSL error code; the first matching pattern applies. The reason follows the server's name. */
 const TLS_ERROR_MESSAGES: readonly (readonly [
   code: RegExp,
-  fault: (certificate: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
+  describe: (certificate: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
   podHint?: string,
 ])[] = [
   [

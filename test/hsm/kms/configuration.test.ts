@@ -25,7 +25,7 @@ describe('the stanza of one token', () => {
   it('is that of the PKCS#11 seal of OpenBao', () => {
     const stanza = { ...ONE, slot: '0x7b', key_id: '0xAB01', mechanism: '0x1087', rsa_oaep_hash: 'SHA-1' };
     expect(read(stanza)).toEqual({
-      ...{ threshold: 1, encryptMin: 1, timeout: 10 },
+      ...{ threshold: 1, encryptMin: 1, timeoutSeconds: 10 },
       tokens: [
         {
           ...{ name: 'hsm', lib: '/lib/p11.so', label: 'hsm', slot: 123n, keyLabel: 'seal', keyId: 'ab01' },

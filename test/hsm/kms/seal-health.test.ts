@@ -68,7 +68,7 @@ describe('what the server has stored', () => {
   it('keeps the share of a token that is away', () => {
     watch.decrypted('root key', ALL)(new Map([['a', true]]));
     watch.failed('c', 'gone');
-    expect([state, watch.holders.keyOf('c')]).toEqual([{ missing: [], away: ['c'] }, key('c')]);
+    expect([state, watch.holders.keyOf('c')]).toEqual([{ missing: [], unreachable: ['c'] }, key('c')]);
   });
 
   it('lacks a token that took no part', () => {
@@ -79,7 +79,7 @@ describe('what the server has stored', () => {
 
 it('a token that cannot decrypt is not away, and says so once', () => {
   for (let time = 0; time < 2; time += 1) watch.refused('c', 'another key');
-  expect([state?.away, said]).toEqual([[], ['warn HSM token c cannot decrypt: another key']]);
+  expect([state?.unreachable, said]).toEqual([[], ['warn HSM token c cannot decrypt: another key']]);
 });
 
 it('knows what the server keeps of what it has encrypted', () => {

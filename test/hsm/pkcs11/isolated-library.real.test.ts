@@ -74,7 +74,7 @@ describe('a library that is broken', () => {
   });
 
   it('and hangs is given up, and its process killed', async () => {
-    const library = await opened(path, {}, { timeout: 1000, openTimeout: LIMIT });
+    const library = await opened(path, {}, { timeoutMs: 1000, openTimeoutMs: LIMIT });
     expect(await codeOf(library.info())).toBe('hsm-timeout');
     expect(await codeOf(library.tokens())).toBe('hsm-timeout');
     await waitUntil('the process is gone', () => processesNaming(path).length === 0);
