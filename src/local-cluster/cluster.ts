@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { QuorateError } from '../core/errors.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { type RunningRehearsalPeer, writeRehearsalStateFile } from './stop-running-rehearsal.ts';
 import {
@@ -15,7 +15,7 @@ import {
   PEER_FILES,
   type PeerPorts,
 } from './cluster-files.ts';
-import { type ServerLaunchOptions, ServerProcess } from './server-process.ts';
+import { type ServerLaunchOptions, PortInUseError, ServerProcess } from './server-process.ts';
 import { CleanupWatchdog } from './cleanup-watchdog.ts';
 
 const MAX_PORT_ATTEMPTS = 3;
@@ -105,7 +105,8 @@ export async function startThrowawayCluster(initialOptions: ThrowawayClusterOpti
         return cluster;
       } catch (error) {
         await cluster.killAll('SIGKILL');
-        if (options.ports !== undefined || attempt === MAX_PORT_ATTEMPTS || !isPortInUseError(error)) throw error;
+        if (options.ports !== undefined || attempt === MAX_PORT_ATTEMPTS || !(error instanceof PortInUseError))
+          throw error;
         // Delete the logs, so that their errors are not attributed to the next attempt, which uses other ports.
         await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
       }
@@ -293,8 +294,4 @@ function describePeer(folder: string, peerPorts: PeerPorts, pid: () => number | 
     certificateFile: join(peerFolder, PEER_FILES.certificate),
     keyFile: join(peerFolder, PEER_FILES.key),
   };
-}
-
-function isPortInUseError(error: unknown): boolean {
-  return isQuorateError(error, 'program-failed') && (error.hint ?? '').includes('address already in use');
 }

@@ -17,6 +17,9 @@ const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 15_000;
 const MAX_QUOTED_LOG_LINES = 6;
 
+/** A server could not start, because another process listens on its port. */
+export class PortInUseError extends QuorateError {}
+
 interface ServerSettings {
   readonly name: string;
   readonly binary: string;
@@ -147,7 +150,8 @@ export async function startProcessUnderWatchdog(
 /** Builds an error whose hint quotes the end of a server's log. */
 export async function describeServerFailure(message: string, logFile: string): Promise<QuorateError> {
   const lines = await readLogTail(logFile);
-  return new QuorateError('program-failed', message, {
+  const ErrorClass = lines.some((line) => line.includes('address already in use')) ? PortInUseError : QuorateError;
+  return new ErrorClass('program-failed', message, {
     hint: lines.length === 0 ? 'Its log is empty.' : `The end of its log:\n${lines.join('\n')}`,
   });
 }
