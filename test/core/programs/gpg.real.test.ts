@@ -58,12 +58,17 @@ describe('decrypt', () => {
   test('says whether a message is damaged, or only followed by something', async () => {
     const message = await sealed();
     const flipped = (at: number): Uint8Array => message.map((byte, index) => (index === at ? byte ^ 1 : byte));
-    const damaged = /damaged, or was modified/;
+    const undecryptable = (cause: string): object => ({
+      code: 'share-undecryptable',
+      message: expect.stringContaining(cause) as string,
+    });
     // The wrapped session key; the content; the end, cut by one byte and by many.
     for (const bytes of [flipped(90), flipped(message.length - 3), message.slice(0, -1), message.slice(0, -15)])
-      await expect(program.decrypt(bytes, { home: home.path })).rejects.toThrow(damaged);
-    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toThrow(
-      /extra data after it/,
+      await expect(program.decrypt(bytes, { home: home.path })).rejects.toMatchObject(
+        undecryptable('damaged, or was modified'),
+      );
+    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toMatchObject(
+      undecryptable('extra data'),
     );
   });
 

@@ -17,7 +17,10 @@ describe('the choice of a token', () => {
 
   it('tells what else is there', () => {
     expect(() => selectHsmToken(there, { label: 'hsm-c' })).toThrow(
-      expect.objectContaining({ hint: 'Available tokens: "hsm-a", "hsm-b".' }) as Error,
+      expect.objectContaining({
+        code: 'hsm-token-missing',
+        hint: expect.stringContaining(': "hsm-a", "hsm-b".') as string,
+      }) as Error,
     );
   });
 });

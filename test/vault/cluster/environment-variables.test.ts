@@ -52,14 +52,20 @@ describe('readPeerSettingsFromEnv', () => {
       expect(settings).not.toHaveProperty('ca');
     }
     expect(() => readPeerSettingsFromEnv(ADDR, { VAULT_CACERT_BYTES: '/ca.pem' })).toThrow(
-      'VAULT_CACERT_BYTES contains no PEM certificate',
+      expect.objectContaining({
+        code: 'usage',
+        message: expect.stringContaining('VAULT_CACERT_BYTES') as string,
+      }) as Error,
     );
   });
 
   it('names the variable that holds a key in place of its path', () => {
     const key = '-----BEGIN PRIVATE KEY-----\nMIG2\n-----END PRIVATE KEY-----';
     expect(() => readPeerSettingsFromEnv(ADDR, { VAULT_CLIENT_KEY: key })).toThrow(
-      'VAULT_CLIENT_KEY contains a private key (not shown), not a file path',
+      expect.objectContaining({
+        code: 'file-missing',
+        message: expect.stringContaining('VAULT_CLIENT_KEY contains a private key (not shown)') as string,
+      }) as Error,
     );
   });
 
@@ -118,7 +124,10 @@ describe('buildVaultClientEnv', () => {
 
   it('refuses a server that only a pin identifies, which other programs do not know', () => {
     expect(() => buildVaultClientEnv({ name: 'a', address: ADDR, pin: 'a'.repeat(64) }, ADDR)).toThrow(
-      'certificate pin',
+      expect.objectContaining({
+        code: 'usage',
+        message: expect.stringContaining('certificate pin') as string,
+      }) as Error,
     );
   });
 });

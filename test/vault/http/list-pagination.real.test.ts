@@ -121,7 +121,10 @@ describe(`lists on ${SERVER}`, () => {
       const path = 'auth/approle/role/ci/secret-id';
       const cut = await limitedSession(2);
       expect(await codeOf(() => cut.list(path))).toBe('denied');
-      await expect(cut.list(path)).rejects.toThrow('a policy limits each page to 2 entries');
+      await expect(cut.list(path)).rejects.toMatchObject({
+        code: 'denied',
+        message: expect.stringContaining('page to 2 entries') as string,
+      });
       expect(await (await limitedSession(NAMES.length + 1)).list(path)).toEqual(await readKeys(path));
     });
   });
