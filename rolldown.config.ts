@@ -141,7 +141,7 @@ const loadedTogether = [
 const yamlModules = join(root, 'node_modules/yaml/browser/dist/index.js');
 
 export default defineConfig({
-  input: { 'main': 'src/main/main.ts', 'pkcs11-host': 'src/hsm/pkcs11/host.ts' },
+  input: { 'main': 'src/main/main.ts', 'pkcs11-host': 'src/hsm/pkcs11/library-host-process.ts' },
   cwd: root,
   platform: 'node',
   resolve: { alias: { yaml: yamlModules } },

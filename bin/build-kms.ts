@@ -29,7 +29,7 @@ const say = (text: string): string => `{ echo '[ERROR] quorate-kms: ${text}' >&2
 
 /**
  * What makes Node small: a young heap that does not grow, and no threads that collect beside the one that works, which would
- * take the processor from it. Nor does V8 collect by itself some seconds after the plugin has (src/hsm/kms/idle-garbage-collection.ts, where
+ * take the processor from it. Nor does V8 collect by itself some seconds after the plugin has (src/hsm/kms/free-memory-when-idle.ts, where
  * what else saves memory is set): there is nothing left. Any flag by which V8 compiles otherwise would have it compile
  * Node's own modules, which come compiled, at each start: that doubles its time.
  * Node would read OPENSSL_CONF, which the library of an HSM may need: for Node, an empty file takes its place.
@@ -90,7 +90,7 @@ const withPackedAddon: Plugin = {
 export async function kms(addon: string): Promise<readonly string[]> {
   const target = join(root, 'dist/kms/quorate-kms');
   const binary = readFileSync(addon);
-  const thread = await bundled('thread.ts', {});
+  const thread = await bundled('hsm-worker-thread.ts', {});
   // The lengths are in the program whose length is one of them: it has to be settled.
   const lengths = { addon: binary.length, thread: thread.code.length, main: 0 };
   let main = await bundled('main.ts', { KMS_PARTS: JSON.stringify(lengths) });

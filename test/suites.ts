@@ -79,7 +79,7 @@ export const THROUGH_EDGE: ReadonlyMap<string, readonly string[]> = new Map(
     'secrets/commands/rotate': ['stores what the program makes', 'starts no program whose value'],
     'secrets/commands/due': ['judges by options'],
     'wallet/commands/node/boot': ['takes what it needs from options', 'waits until one is unsealed'],
-    'access/commands/key/key': ['is written to a file', 'is rotated while the old one works'],
+    'access/commands/api-key/key': ['is written to a file', 'is rotated while the old one works'],
   }).map(([name, titles]) => [`test/${name}.real.test.ts`, titles]),
 );
 

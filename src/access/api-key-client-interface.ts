@@ -2,7 +2,7 @@ import type { ApiKeyIssueResult } from './idempotent-secret-id.ts';
 import type { ApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 
 /** Manages the API keys of one role: AppRole secret IDs or client certificates. */
-export interface RoleApiKeyClient {
+export interface ApiKeyManager {
   readonly at: AuthRoleRef;
   readonly role: AuthRoleSettings;
   /**

@@ -4,14 +4,14 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import { isNoResponseError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../core/x509.ts';
-import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
+import { apiCall, deletePath, listPath } from '../vault/api/node-vault-commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { FRESH_KEY_RESULT } from './idempotent-secret-id.ts';
+import { NEWLY_ISSUED_SECRET_ID_FLAGS } from './idempotent-secret-id.ts';
 import type { ApiKey, IssuedApiKey, ApiKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './build-auth-roles-and-policies.ts';
-import type { RoleApiKeyClient } from './api-key-client-interface.ts';
+import type { ApiKeyManager } from './api-key-client-interface.ts';
 
 /*
  * API keys that are client certificates. A PKI engine signs them; private keys are generated locally and never sent.
@@ -43,10 +43,10 @@ interface CertificateRoleContext {
  * certificates that quorate issues.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function createCertificateApiKeyClient(
+export async function createClientCertificateManager(
   session: ClusterSession,
   at: AuthRoleRef,
-): Promise<RoleApiKeyClient | undefined> {
+): Promise<ApiKeyManager | undefined> {
   const [method, path] = apiCall('readCertRole', { mount_point: at.mount, role_name: at.role });
   const reply = await session.request(method, path);
   if (reply.status === 404) return undefined;
@@ -89,7 +89,7 @@ export async function createCertificateApiKeyClient(
           hint: `Role ${at.role} uses client certificates, which cannot be restricted individually. Set the network on the role instead.`,
         });
       }
-      return { ...(await issue(context, request)), ...FRESH_KEY_RESULT };
+      return { ...(await issue(context, request)), ...NEWLY_ISSUED_SECRET_ID_FLAGS };
     },
     // A certificate login depends only on the role, which already exists.
     waitForPeers: () => Promise.resolve([]),

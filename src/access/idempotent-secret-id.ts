@@ -41,7 +41,7 @@ export interface ApiKeyIssueResult extends IssuedApiKey {
 }
 
 /** Result fields for a key that no earlier run can have issued. */
-export const FRESH_KEY_RESULT = { again: false, afterEnded: false, replaced: false } as const;
+export const NEWLY_ISSUED_SECRET_ID_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * Returns the secret ID for an idempotency key: the earlier one while it is valid, otherwise a new one.
@@ -67,7 +67,7 @@ export async function issueSecretIdIdempotently(
       sharedClaim = isShared ? claim : undefined;
       return {
         ...(await issueAppRoleSecretId(session, at, request, { claim })),
-        ...FRESH_KEY_RESULT,
+        ...NEWLY_ISSUED_SECRET_ID_FLAGS,
         afterEnded,
       };
     },

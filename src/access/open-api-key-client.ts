@@ -1,9 +1,9 @@
 import { isQuorateError } from '../core/errors.ts';
-import { listPath } from '../vault/api/commands.ts';
+import { listPath } from '../vault/api/node-vault-commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { getVaultCliName } from '../vault/cluster/detect-vault-or-bao-cli.ts';
-import { createCertificateApiKeyClient } from './client-certificates.ts';
-import { FRESH_KEY_RESULT, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
+import { createClientCertificateManager } from './client-certificates.ts';
+import { NEWLY_ISSUED_SECRET_ID_FLAGS, issueSecretIdIdempotently } from './idempotent-secret-id.ts';
 import {
   revokeSecretId,
   issueAppRoleSecretId,
@@ -12,7 +12,7 @@ import {
   type AuthRoleRef,
   awaitSecretIdReplication,
 } from './secret-ids.ts';
-import type { RoleApiKeyClient } from './api-key-client-interface.ts';
+import type { ApiKeyManager } from './api-key-client-interface.ts';
 
 /**
  * Opens the client for a role's API keys, of either kind.
@@ -23,12 +23,12 @@ export async function openApiKeyClientForRole(
   session: ClusterSession,
   role: string,
   mount?: string,
-): Promise<RoleApiKeyClient> {
+): Promise<ApiKeyManager> {
   try {
-    return await createSecretIdApiKeyClient(session, { mount: mount ?? 'approle', role });
+    return await createSecretIdManager(session, { mount: mount ?? 'approle', role });
   } catch (error) {
     if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
-    const certificates = await createCertificateApiKeyClient(session, { mount: mount ?? 'cert', role }).catch(
+    const certificates = await createClientCertificateManager(session, { mount: mount ?? 'cert', role }).catch(
       (certError: unknown) => {
         // A token for an AppRole's keys may not read cert roles, so this denial would hide the actual error.
         throw isQuorateError(certError, 'denied') ? error : certError;
@@ -48,11 +48,11 @@ export async function openApiKeyClientsForAllRoles(
   session: ClusterSession,
   mount: string | undefined,
   warn: (text: string) => void,
-): Promise<readonly RoleApiKeyClient[]> {
-  const clients: RoleApiKeyClient[] = [];
+): Promise<readonly ApiKeyManager[]> {
+  const clients: ApiKeyManager[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
   for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
-    clients.push(await createSecretIdApiKeyClient(session, { mount: approle, role }));
+    clients.push(await createSecretIdManager(session, { mount: approle, role }));
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -60,14 +60,14 @@ export async function openApiKeyClientsForAllRoles(
     return [];
   });
   for (const role of await certificates) {
-    const client = await createCertificateApiKeyClient(session, { mount: cert, role });
+    const client = await createClientCertificateManager(session, { mount: cert, role });
     if (client !== undefined) clients.push(client);
   }
   return clients;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function createSecretIdApiKeyClient(session: ClusterSession, at: AuthRoleRef): Promise<RoleApiKeyClient> {
+export async function createSecretIdManager(session: ClusterSession, at: AuthRoleRef): Promise<ApiKeyManager> {
   const role = await readAppRole(session, at);
   return {
     at,
@@ -75,7 +75,10 @@ export async function createSecretIdApiKeyClient(session: ClusterSession, at: Au
     list: () => listSecretIds(session, at),
     issue: async (buildRequest, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueAppRoleSecretId(session, at, await buildRequest(), { wrap })), ...FRESH_KEY_RESULT }
+        ? {
+            ...(await issueAppRoleSecretId(session, at, await buildRequest(), { wrap })),
+            ...NEWLY_ISSUED_SECRET_ID_FLAGS,
+          }
         : issueSecretIdIdempotently(session, at, buildRequest, once),
     waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
     end: (accessor) => revokeSecretId(session, at, accessor),

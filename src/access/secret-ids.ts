@@ -3,7 +3,7 @@ import { mapConcurrent } from '../core/map-concurrent.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { apiCall, listPath } from '../vault/api/commands.ts';
+import { apiCall, listPath } from '../vault/api/node-vault-commands.ts';
 import type { ClusterSession, VaultResponse } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseSection, getResponseData } from '../vault/responses/parse.ts';

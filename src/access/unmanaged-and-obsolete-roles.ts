@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { listPath } from '../vault/api/commands.ts';
+import { listPath } from '../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { ResourceChange } from '../vault/setup/diff.ts';

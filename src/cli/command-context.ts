@@ -5,7 +5,7 @@ import type { AuthSettings } from '../config/auth-methods.ts';
 import type { Config, CeremonyPolicy } from '../config/config.ts';
 import type { ConfigDraft } from './connect-cluster/draft-quorate-yaml.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { ChildJob, ChildJobOptions } from '../core/programs/child-job.ts';
+import type { ChildProcessGroup, ChildProcessGroupOptions } from '../core/programs/child-process-group.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
 import type { SignalInterceptor } from './process-hardening.ts';
 import type { SecretOutput } from './terminal/secret-output.ts';
@@ -110,7 +110,7 @@ export interface CommandContext {
    * Starts a user's program with this process's standard streams.
    * @throws QuorateError `program-missing` (126, 127).
    */
-  startJob(request: ChildJobOptions): Promise<ChildJob>;
+  startJob(request: ChildProcessGroupOptions): Promise<ChildProcessGroup>;
   /** Loads the wrappers of gpg and ssh-keygen, and the subprocess runner, on first use. */
   programs(): Promise<ExternalPrograms>;
   /** Loads the OpenPGP implementation for key files on first use. */
@@ -284,8 +284,8 @@ export async function createContext(
       ),
     startJob: async (request) => {
       const { withOriginalUmask } = await import('../core/programs/program-environment.ts');
-      const { startChildJob } = await import('../core/programs/child-job.ts');
-      return withOriginalUmask(env, () => startChildJob(request));
+      const { startChildProcessGroup } = await import('../core/programs/child-process-group.ts');
+      return withOriginalUmask(env, () => startChildProcessGroup(request));
     },
     programs: async () => (await import('../core/programs/external-programs.ts')).loadExternalPrograms(env),
     openpgp: async () => (await import('../core/openpgp/keys.ts')).openPgp,

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../core/errors.ts';
-import { writeSetupAnnouncement } from '../vault/setup/setup-announcements.ts';
+import { writeExpectedConfigChanges } from '../vault/setup/expected-config-changes.ts';
 import type { CommandContext } from './command-context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 
@@ -23,7 +23,7 @@ export async function recordPlannedVaultChanges(
     );
   };
   try {
-    const missing = await writeSetupAnnouncement(config.records, session, { command, paths: [...paths] });
+    const missing = await writeExpectedConfigChanges(config.records, session, { command, paths: [...paths] });
     // The warning is irrelevant if no audit log is watched here.
     if (missing === 'denied' && config.watch.logs.length > 0) {
       warn('the token has no access to sys/audit and sys/audit-hash/*');

@@ -27,7 +27,7 @@ export function createFinding(severity: Severity, check: DiagnosticCheckId, mess
 }
 
 /** Identifies a check of a named object, which is displayed as `token "a"`. */
-export const createNamedCheckId = (code: string, name: string): DiagnosticCheckId => ({
+export const createCheckIdForObject = (code: string, name: string): DiagnosticCheckId => ({
   code,
   subject: `${code} "${name}"`,
 });

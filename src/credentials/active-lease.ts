@@ -8,7 +8,7 @@ import {
   requestTokenLookupSelf,
 } from '../vault/auth/token-lifecycle.ts';
 import { revokeAndWipeLeaseToken, type LeaseOwnerToken } from './child-token.ts';
-import type { CredentialState, JobCredential, CredentialLifetime, RevocationResult } from './credential.ts';
+import type { CredentialState, CredentialHeldByProgram, CredentialLifetime, RevocationResult } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';
 import { type LeaseRenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
 import type { LeasedSecretSource } from './leased-secret.ts';
@@ -36,7 +36,7 @@ export interface LeasedSecretsEngine<T extends { readonly lease: Lease }> extend
   readonly isRefusal?: (message: string) => boolean;
 }
 
-type LeaseDelivery = Omit<JobCredential, 'lifetime' | 'check' | 'revoke'>;
+type LeaseDelivery = Omit<CredentialHeldByProgram, 'lifetime' | 'check' | 'revoke'>;
 
 /** Tolerance for comparing expiry times: the server caps a lease at its token's TTL, in whole seconds. */
 export const LEASE_TTL_ROUNDING_MS = 2_000;
@@ -115,8 +115,8 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
   /** Completes the credential that `describe` returns, and revokes the lease if that fails. */
   async provide(
     describe: () => LeaseDelivery | Promise<LeaseDelivery>,
-    revoke: JobCredential['revoke'],
-  ): Promise<JobCredential> {
+    revoke: CredentialHeldByProgram['revoke'],
+  ): Promise<CredentialHeldByProgram> {
     try {
       return { ...(await describe()), lifetime: this, check: (signal) => this.#check(signal), revoke };
     } catch (error) {

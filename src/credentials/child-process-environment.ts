@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import type { JobCredential } from './credential.ts';
+import type { CredentialHeldByProgram } from './credential.ts';
 
 /** Linux's MAX_ARG_STRLEN, which counts the name, the equals sign and a terminating NUL. */
 const MAX_VARIABLE_BYTES = 128 * 1024;
@@ -12,7 +12,7 @@ const MAX_VARIABLE_BYTES = 128 * 1024;
  */
 export function buildChildProcessEnvironment(
   inherited: Readonly<Record<string, string>>,
-  credentials: readonly Pick<JobCredential, 'name' | 'variables' | 'overriddenBy'>[],
+  credentials: readonly Pick<CredentialHeldByProgram, 'name' | 'variables' | 'overriddenBy'>[],
   plain: ReadonlyMap<string, string> = new Map(),
   onIgnored?: (name: string) => void,
 ): Record<string, string> {

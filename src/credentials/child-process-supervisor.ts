@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
+import type { ChildProcessGroup, ChildProcessGroupExit } from '../core/programs/child-process-group.ts';
 import type { ChildWatchdog } from '../core/programs/kill-orphaned-child.ts';
 import { isForegroundProcess } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
@@ -16,19 +16,19 @@ export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SI
 
 /** One run of the user's program, including its child processes. */
 export class SupervisedProgram {
-  readonly job: ChildJob;
+  readonly job: ChildProcessGroup;
   /**
    * Resolves when the program has exited. After a stop request or a fatal signal, it also waits for the child
    * processes.
    */
-  readonly ended: Promise<ChildJobExit>;
+  readonly ended: Promise<ChildProcessGroupExit>;
   readonly #warn: (text: string) => void;
   readonly #exitController = new AbortController();
   #isStopping = false;
   #isTerminated = false;
   #killedAt = Infinity;
 
-  constructor(job: ChildJob, guard: ChildWatchdog, warn: (text: string) => void) {
+  constructor(job: ChildProcessGroup, guard: ChildWatchdog, warn: (text: string) => void) {
     this.job = job;
     this.#warn = warn;
     this.ended = job.ended.then(async (exit) => {

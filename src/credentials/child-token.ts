@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { apiCall, endpointPath } from '../vault/api/commands.ts';
+import { apiCall, endpointPath } from '../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';
 import { getResponseSection, getResponseData, type ResponseFields } from '../vault/responses/parse.ts';
@@ -149,14 +149,14 @@ export async function createChildToken(
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw forcedAgentTokenError('an idempotency key');
+  if (child === 'substituted') throw createAgentOverridesTokenError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function forcedAgentTokenError(feature: string): QuorateError {
+export function createAgentOverridesTokenError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,

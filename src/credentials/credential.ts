@@ -1,9 +1,9 @@
 import { QuorateError } from '../core/errors.ts';
-import type { ChildJobExit } from '../core/programs/child-job.ts';
+import type { ChildProcessGroupExit } from '../core/programs/child-process-group.ts';
 import type { Secret } from '../core/secret.ts';
 
 /** A credential that a program holds while it runs. */
-export interface JobCredential {
+export interface CredentialHeldByProgram {
   readonly kind: 'database' | 'kv' | 'certificate' | 'ssh' | 'transit' | 'kubernetes' | 'path';
   /** The role or path, for messages and receipts. */
   readonly name: string;
@@ -56,7 +56,7 @@ export interface CredentialRevokeOptions {
   /** False if the provider has another credential in use. */
   readonly isLast: boolean;
   /** Absent if the program never ran, or still runs. */
-  readonly program?: ChildJobExit | undefined;
+  readonly program?: ChildProcessGroupExit | undefined;
 }
 
 export interface RevocationResult {
@@ -87,4 +87,4 @@ export interface CredentialIssueOptions {
 export class OrphanedLeaseError extends QuorateError {}
 
 /** Issues one credential. @throws QuorateError, after revoking anything that it created. */
-export type CredentialProvider = (options: CredentialIssueOptions) => Promise<JobCredential>;
+export type CredentialProvider = (options: CredentialIssueOptions) => Promise<CredentialHeldByProgram>;

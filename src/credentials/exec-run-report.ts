@@ -1,6 +1,6 @@
 import type { RevocationResult } from './credential.ts';
 import type { CredentialRunResult } from './run-with-credentials.ts';
-import type { CredentialRevocationReport } from './replaceable-credential.ts';
+import type { CredentialRevocationReport } from './replace-expiring-credential.ts';
 
 /** The report of one `quorate exec` run. It contains no secrets. */
 export interface ExecRunReport {

@@ -1,5 +1,5 @@
-import type { JobCredential } from './credential.ts';
-import type { CredentialReplacementPolicy, ReplaceableCredential } from './replaceable-credential.ts';
+import type { CredentialHeldByProgram } from './credential.ts';
+import type { CredentialReplacementPolicy, ReplaceableCredential } from './replace-expiring-credential.ts';
 
 /** The minimum time between SIGTERM and SIGKILL. */
 export const MIN_KILL_DELAY_MS = 1_000;
@@ -10,7 +10,7 @@ const REVOKED_GRACE_MS = 5_000;
 export class CredentialExpiryMonitor {
   readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
-  readonly #reportedStages = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
+  readonly #reportedStages = new WeakMap<CredentialHeldByProgram, 'ending' | 'overdue' | 'ended'>();
 
   constructor({ onExpiry }: CredentialReplacementPolicy, warn: (text: string) => void) {
     this.#onExpiry = onExpiry;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { apiCall } from '../vault/api/commands.ts';
+import { apiCall } from '../vault/api/node-vault-commands.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { createVaultResource, type PolicyRule, type VaultResource } from '../vault/setup/resource.ts';

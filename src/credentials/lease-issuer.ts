@@ -8,7 +8,7 @@ import {
   useLoginTokenAsLeaseOwner,
   MAX_TOKEN_TTL_MS,
   selectLeaseOwnerToken,
-  forcedAgentTokenError,
+  createAgentOverridesTokenError,
 } from './child-token.ts';
 import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
@@ -76,7 +76,7 @@ async function resumeToken(
   if (token.secret === undefined) return token;
   try {
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(token.session, options)))
-      throw forcedAgentTokenError('an idempotency key');
+      throw createAgentOverridesTokenError('an idempotency key');
     const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {

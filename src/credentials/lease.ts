@@ -1,5 +1,5 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
-import { apiCall, endpointPath } from '../vault/api/commands.ts';
+import { apiCall, endpointPath } from '../vault/api/node-vault-commands.ts';
 import { isRecord } from '../vault/responses/field-reader.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';

@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
-import { apiCall } from '../vault/api/commands.ts';
+import { apiCall } from '../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import type { RevocationResult } from './credential.ts';

@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
-import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
+import type { ChildProcessGroup, ChildProcessGroupExit } from '../core/programs/child-process-group.ts';
 import { type ChildWatchdog, startChildWatchdog } from '../core/programs/kill-orphaned-child.ts';
 import { systemClock } from '../core/retry.ts';
-import type { JobCredential, CredentialProvider } from './credential.ts';
+import type { CredentialHeldByProgram, CredentialProvider } from './credential.ts';
 import { CredentialExpiryMonitor, MIN_KILL_DELAY_MS } from './expiry-monitor.ts';
 import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './child-process-supervisor.ts';
 import {
@@ -11,9 +11,9 @@ import {
   type CredentialReplacementPolicy,
   ReplaceableCredential,
   type CredentialRevocationReport,
-} from './replaceable-credential.ts';
+} from './replace-expiring-credential.ts';
 
-type StartJob = (guard: ChildWatchdog) => Promise<ChildJob>;
+type StartJob = (guard: ChildWatchdog) => Promise<ChildProcessGroup>;
 
 export interface CredentialRunRequest {
   readonly providers: readonly CredentialProvider[];
@@ -22,11 +22,11 @@ export interface CredentialRunRequest {
    * Checks that these credentials can be passed to the program.
    * @returns a function that starts the program.
    */
-  readonly prepare: (credentials: readonly JobCredential[]) => Promise<StartJob>;
+  readonly prepare: (credentials: readonly CredentialHeldByProgram[]) => Promise<StartJob>;
   /** Called before the program can see the values. */
   readonly mask: (secrets: readonly string[]) => Promise<void>;
   /** Runs after the program has exited, while signals are still forwarded. */
-  readonly afterExit?: ((job: ChildJob, exit: ChildJobExit) => Promise<void>) | undefined;
+  readonly afterExit?: ((job: ChildProcessGroup, exit: ChildProcessGroupExit) => Promise<void>) | undefined;
   readonly takeSignals: (handler: (signal: NodeJS.Signals) => void) => () => void;
   /** Aborted by a signal before the program starts, and when the run ends. */
   readonly cancelling: AbortController;
@@ -37,7 +37,7 @@ export interface CredentialRunRequest {
 }
 
 export interface CredentialRunResult {
-  readonly program: ChildJobExit;
+  readonly program: ChildProcessGroupExit;
   /** RFC 3339. */
   readonly ended: string;
   /** One report per provider, in the same order. */
@@ -58,7 +58,7 @@ export function runWithCredentials(request: CredentialRunRequest): Promise<Crede
 
 interface Replacement {
   readonly slot: ReplaceableCredential;
-  readonly next: JobCredential;
+  readonly next: CredentialHeldByProgram;
 }
 
 class Runner {
@@ -85,7 +85,7 @@ class Runner {
     });
     try {
       let program: SupervisedProgram;
-      let exit: ChildJobExit;
+      let exit: ChildProcessGroupExit;
       try {
         await this.#issueAll();
         program = await this.#supervise(await this.#start(await this.#prepare([]), this.#credentials([])));
@@ -163,7 +163,7 @@ class Runner {
     return new QuorateError('lease-unrevoked', `the program is not running, but ${remainingAccess}`);
   }
 
-  #credentials(replacements: readonly Replacement[]): readonly JobCredential[] {
+  #credentials(replacements: readonly Replacement[]): readonly CredentialHeldByProgram[] {
     return this.#slots.map(
       (slot) => replacements.find((replacement) => replacement.slot === slot)?.next ?? slot.credential,
     );
@@ -173,14 +173,14 @@ class Runner {
     return this.#request.prepare(this.#credentials(replacements));
   }
 
-  async #install(credentials: readonly JobCredential[]): Promise<void> {
+  async #install(credentials: readonly CredentialHeldByProgram[]): Promise<void> {
     await this.#request.mask(credentials.flatMap(({ secrets }) => secrets));
     // Wait for all writes, so that none is still running when a failure causes the files to be removed.
     const outcomes = await Promise.allSettled(credentials.map(async (credential) => credential.install?.()));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
-  async #start(startJob: StartJob, newCredentials: readonly JobCredential[]): Promise<SupervisedProgram> {
+  async #start(startJob: StartJob, newCredentials: readonly CredentialHeldByProgram[]): Promise<SupervisedProgram> {
     const { cancelling, warn } = this.#request;
     await this.#install(newCredentials);
     if (cancelling.signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
@@ -348,11 +348,12 @@ class Runner {
   }
 }
 
-const listNames = (credentials: readonly JobCredential[]): string => credentials.map(({ name }) => name).join(', ');
+const listNames = (credentials: readonly CredentialHeldByProgram[]): string =>
+  credentials.map(({ name }) => name).join(', ');
 
 function changedVariables(
-  { variables: before }: JobCredential,
-  { variables: after }: JobCredential,
+  { variables: before }: CredentialHeldByProgram,
+  { variables: after }: CredentialHeldByProgram,
 ): readonly string[] {
   return [...new Set([...before.keys(), ...after.keys()])].filter((name) => before.get(name) !== after.get(name));
 }

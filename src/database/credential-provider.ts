@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
 import type {
-  JobCredential,
+  CredentialHeldByProgram,
   CredentialProvider,
   RevocationResult,
   CredentialRevokeOptions,
@@ -101,7 +101,7 @@ export function createDatabaseCredentialProvider(
 
   return async (options) => {
     const active = await issueLease(options);
-    let input: JobCredential['input'];
+    let input: CredentialHeldByProgram['input'];
     let isDelivered = false;
     return active.provide(
       async () => {

@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { apiCall, type ApiCall } from '../vault/api/commands.ts';
+import { apiCall, type ApiCall } from '../vault/api/node-vault-commands.ts';
 import { isInvalidTokenResponse } from '../vault/responses/errors.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import type { VaultSession } from './vault-session.ts';

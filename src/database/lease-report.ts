@@ -1,9 +1,9 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
-import type { ChildJobExit } from '../core/programs/child-job.ts';
+import type { ChildProcessGroupExit } from '../core/programs/child-process-group.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
 import type { RevocationResult } from '../credentials/credential.ts';
 import type { ConfirmedLeaseRevocation } from '../credentials/revoke.ts';
-import type { CredentialRevocationReport } from '../credentials/replaceable-credential.ts';
+import type { CredentialRevocationReport } from '../credentials/replace-expiring-credential.ts';
 import { createIdentifierQuoter } from './drivers/driver-interface.ts';
 import type { DatabaseCredential } from './lease.ts';
 import type { UnrevokedDatabaseUser, DatabaseUserRevocation } from './revoke.ts';
@@ -50,7 +50,7 @@ function confirmsRevocation({ login, session }: DatabaseRevocationCheck): boolea
 interface ReceiptParts {
   readonly role: string;
   readonly active: ActiveLease<DatabaseCredential>;
-  readonly program: ChildJobExit | undefined;
+  readonly program: ChildProcessGroupExit | undefined;
   readonly ended: string;
   readonly outcome: DatabaseUserRevocation;
 }
@@ -102,7 +102,7 @@ export function describeRevocationAtEndOfRun(
 }
 
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
-export function addEarlierLeasesToReport(
+export function addReplacedLeasesToReport(
   { proved, ...receipt }: DatabaseLeaseReport,
   { revocations, replaced }: CredentialRevocationReport,
 ): DatabaseLeaseReport {

@@ -14,7 +14,7 @@ import {
   type RevokeRetryOptions,
   type LeaseRevocationFailure,
 } from '../credentials/revoke.ts';
-import { apiCall } from '../vault/api/commands.ts';
+import { apiCall } from '../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import { getListKeys, getResponseData } from '../vault/responses/parse.ts';
 import { isGatewayError } from '../vault/http/retry-transient.ts';

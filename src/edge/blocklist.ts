@@ -3,7 +3,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
 } from '../core/diagnostic-finding.ts';
 import { formatDuration } from '../core/duration.ts';
 import { isQuorateError } from '../core/errors.ts';
@@ -43,7 +43,7 @@ export async function refreshBlocklists(
   const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_ENTRY_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, maxAgeSeconds, read } of sources) {
-    const checkId = createNamedCheckId('list', name);
+    const checkId = createCheckIdForObject('list', name);
     const previousNetworks = previous.get(name) ?? [];
     const keepPrevious = (reason: string, hint = 'Check the job that downloads this blocklist.'): void => {
       refused.set(name, previousNetworks);

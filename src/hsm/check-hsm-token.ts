@@ -11,7 +11,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
   type DiagnosticCheckId,
 } from '../core/diagnostic-finding.ts';
 import { checkPinLockout } from './login.ts';
@@ -44,7 +44,7 @@ export async function checkHsmTokenForSeal(
   options: HsmTokenCheckOptions,
   builtIn?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
-  const checkId = createNamedCheckId('token', settings.name);
+  const checkId = createCheckIdForObject('token', settings.name);
   const findings: Finding[] = [];
   try {
     findings.push(...(await checkFileReadable('library', settings.lib, options)));
@@ -164,7 +164,7 @@ async function checkSealKey(
   try {
     return await library.withSession(token, {}, async (session) => {
       const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
-      const checkId = createNamedCheckId('key', key.label);
+      const checkId = createCheckIdForObject('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
         .map(({ text }) => warningFinding(checkId, text));
@@ -201,7 +201,7 @@ async function checkUntestableKey(
   key: EvaluatedHsmKey,
   { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
-  const checkId = createNamedCheckId('key', key.label);
+  const checkId = createCheckIdForObject('key', key.label);
   const errors = key.faults
     .filter(({ severity }) => severity === 'unfit')
     .map(({ text }) => errorFinding(checkId, text));
@@ -209,5 +209,5 @@ async function checkUntestableKey(
   const findings = errors.length > 0 ? errors : [keyFound];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findHsmKey(session, hmacKey);
-  return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+  return [...findings, okFinding(createCheckIdForObject('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

@@ -12,7 +12,7 @@ import {
   evaluateHsmKeys,
   findMatchingHsmKeys,
   MECHANISM_NAMES,
-  omitPastExposureWarnings,
+  omitOnceExtractableWarnings,
 } from './seal-keys.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -107,7 +107,7 @@ export async function generateSealKey(
   if (generated === undefined)
     throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
   const unfit = generated.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return omitPastExposureWarnings(generated);
+  if (unfit.length === 0) return omitOnceExtractableWarnings(generated);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
   throw await destroyRejectedKey(session, keyObjects, error);
 }

@@ -161,7 +161,7 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, supported: R
  * Drops the warnings about earlier exposure from a newly generated key. Some HSM tokens always misreport those
  * attributes.
  */
-export function omitPastExposureWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
+export function omitOnceExtractableWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 

@@ -271,19 +271,19 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         commands: {
           issue: {
             summary: 'Issue a new key, and write it to a file',
-            load: () => import('../access/commands/key/issue.ts'),
+            load: () => import('../access/commands/api-key/issue.ts'),
           },
           list: {
             summary: 'List the keys, their owners and their expiry',
-            load: () => import('../access/commands/key/list.ts'),
+            load: () => import('../access/commands/api-key/list.ts'),
           },
           rotate: {
             summary: 'Replace a key while the old one still works',
-            load: () => import('../access/commands/key/rotate.ts'),
+            load: () => import('../access/commands/api-key/rotate.ts'),
           },
           revoke: {
             summary: 'Revoke keys, and verify the revocation',
-            load: () => import('../access/commands/key/revoke.ts'),
+            load: () => import('../access/commands/api-key/revoke.ts'),
           },
         },
       },

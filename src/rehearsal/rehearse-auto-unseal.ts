@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
 import { writeNewFile } from '../core/files/files.ts';
 import type { Pkcs11LibraryOpener, OutOfProcessPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
-import { describeTokenRequirement } from '../hsm/kms/hsm-token-group.ts';
+import { describeTokenRequirement } from '../hsm/kms/call-multiple-hsms.ts';
 import { Secret } from '../core/secret.ts';
 import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
 import type { Peer } from '../vault/cluster/peer.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { MigrateSealScript } from '../ceremony/kinds/migrate-seal/script.ts';
 import { QuorateError } from '../core/errors.ts';
-import { apiCall, writePath } from '../vault/api/commands.ts';
+import { apiCall, writePath } from '../vault/api/node-vault-commands.ts';
 import { getResponseSection } from '../vault/responses/parse.ts';
 import {
   type ThrowawayClusterOptions,

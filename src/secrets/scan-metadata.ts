@@ -1,6 +1,6 @@
 import { mapConcurrent } from '../core/map-concurrent.ts';
 import { isQuorateError } from '../core/errors.ts';
-import { apiCall } from '../vault/api/commands.ts';
+import { apiCall } from '../vault/api/node-vault-commands.ts';
 import { isRecord } from '../vault/responses/field-reader.ts';
 import { findKvMount, type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
 import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mapConcurrent } from '../core/map-concurrent.ts';
 import { QuorateError } from '../core/errors.ts';
-import { writePath } from '../vault/api/commands.ts';
+import { writePath } from '../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 import { getResponseData, parseAuthResponse } from '../vault/responses/parse.ts';
 import { getStringListField } from './cluster-export/vault-api-reader.ts';
@@ -205,7 +205,7 @@ function renderPolicyText(
 /**
  * Collects a proof's distinct capability queries by credential, and adds the paths of all shares for each credential.
  */
-export function collectCrossCheckQueries({ wallets }: WalletTopology): {
+export function collectCapabilityQueriesForServer({ wallets }: WalletTopology): {
   readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   readonly all: () => readonly CapabilityQuery[];
 } {

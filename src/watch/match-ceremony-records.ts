@@ -1,5 +1,5 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/load-ceremony-records.ts';
-import { SetupAnnouncements } from '../vault/setup/setup-announcements.ts';
+import { ExpectedConfigChangeMatcher } from '../vault/setup/expected-config-changes.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
@@ -21,14 +21,14 @@ interface DeferredFinding {
 /** Matches findings to ceremony records and to the changes that setup commands have announced. */
 export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
-  readonly #setups: SetupAnnouncements;
+  readonly #setups: ExpectedConfigChangeMatcher;
   readonly #folder: string;
 
   /** @param folder the records folder. */
   constructor(folder: string) {
     this.#folder = folder;
     this.#records = new RecordedCeremonies(folder);
-    this.#setups = new SetupAnnouncements(folder);
+    this.#setups = new ExpectedConfigChangeMatcher(folder);
   }
 
   /**

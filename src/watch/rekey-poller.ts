@@ -1,7 +1,7 @@
 import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { PeerStatus } from '../ceremony/cluster/peer-status.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
-import { apiCall } from '../vault/api/commands.ts';
+import { apiCall } from '../vault/api/node-vault-commands.ts';
 import { createRekeyAuditEntry } from '../vault/audit/server-log.ts';
 import { isVersionOlderThan } from '../vault/cluster/server-product.ts';
 

@@ -51,7 +51,7 @@ export function createFindingFromEntry(
     at,
     request: {
       operation: entry.request.operation,
-      path: isLoginRequest(entry) ? stripLoginUsername(getNamespacedPath(entry)) : getNamespacedPath(entry),
+      path: isLoginRequest(entry) ? stripUsernameFromLoginPath(getNamespacedPath(entry)) : getNamespacedPath(entry),
       refused: isRefusedRequest(entry),
     },
     ...omitUndefined({ who, from }),
@@ -75,7 +75,7 @@ export function getRequestMountPath(entry: AuditEntry): string {
 }
 
 /** Removes the user name from a login path: it may be a password that was typed into the wrong field. */
-export const stripLoginUsername = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
+export const stripUsernameFromLoginPath = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
 
 /** Describes a request for an alert. Exceptions in users' files match this text by `about`. */
 export const describeAuditedRequest = (entry: AuditEntry, detail = ''): string =>

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import type { ChildJob } from '../../src/core/programs/child-job.ts';
+import type { ChildProcessGroup } from '../../src/core/programs/child-process-group.ts';
 import { systemClock } from '../../src/core/retry.ts';
 import { SupervisedProgram } from '../../src/credentials/child-process-supervisor.ts';
 
@@ -16,7 +16,7 @@ it("waits for the whole of a delay that exceeds the limit of Node's timers", asy
     now += Math.min(ms, 2 ** 31 - 1);
     return Promise.resolve();
   });
-  const job = { ended: new Promise(() => undefined) } as ChildJob;
+  const job = { ended: new Promise(() => undefined) } as ChildProcessGroup;
   const program = new SupervisedProgram(job, { watch: () => undefined, dismiss: () => undefined }, () => undefined);
   const times: number[] = [];
   await program.after(32 * DAY_MS, () => times.push(now));

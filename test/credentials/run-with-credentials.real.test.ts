@@ -1,9 +1,9 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { type ChildJob, startChildJob } from '../../src/core/programs/child-job.ts';
+import { type ChildProcessGroup, startChildProcessGroup } from '../../src/core/programs/child-process-group.ts';
 import {
-  type JobCredential,
+  type CredentialHeldByProgram,
   NO_EXPIRY,
   NOTHING_TO_REVOKE,
   type RevocationResult,
@@ -11,18 +11,18 @@ import {
 import { type CredentialRunRequest, runWithCredentials } from '../../src/credentials/run-with-credentials.ts';
 import { codeOf } from '../support/errors.ts';
 
-const run = (...command: readonly string[]): Promise<ChildJob> =>
-  startChildJob({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/' });
+const run = (...command: readonly string[]): Promise<ChildProcessGroup> =>
+  startChildProcessGroup({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/' });
 
 /** A request whose signals come from the test, with one credential that counts its revocations. */
 function createRun(
-  start: (send: (signal: NodeJS.Signals) => void) => Promise<ChildJob>,
+  start: (send: (signal: NodeJS.Signals) => void) => Promise<ChildProcessGroup>,
   revocation: RevocationResult = NOTHING_TO_REVOKE,
 ) {
   let handler: ((signal: NodeJS.Signals) => void) | undefined;
   const send = (signal: NodeJS.Signals): void => handler?.(signal);
   const counts = { revoked: 0 };
-  const credential: JobCredential = {
+  const credential: CredentialHeldByProgram = {
     kind: 'kv',
     name: 'secret/app',
     delivery: 'variables',

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { HaproxyFrontendClient } from '../../src/edge/check/haproxy-http-client.ts';
-import { checkCertificateHeader, checkRefusedPaths } from '../../src/edge/check/mtls-frontend.ts';
+import type { HaproxyFrontendClient } from '../../src/edge/haproxy-checks/haproxy-http-client.ts';
+import { checkCertificateHeader, checkRefusedPaths } from '../../src/edge/haproxy-checks/mtls-frontend.ts';
 
 const TIMEOUT = new QuorateError('server-timeout', 'the frontend did not respond in time');
 

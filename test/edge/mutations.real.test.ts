@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { UntestedProxyFeature } from '../../src/edge/check/report.ts';
+import type { UntestedProxyFeature } from '../../src/edge/haproxy-checks/report.ts';
 import type { FindingJson } from '../../src/core/diagnostic-finding.ts';
 import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from '../../src/edge/proxy-topology.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { hsmKeyToJson } from '../../src/hsm/commands/format-output.ts';
-import { omitPastExposureWarnings, evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
+import { omitOnceExtractableWarnings, evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
 import type { Pkcs11KeyFlag, Pkcs11KeyInfo } from '../../src/hsm/pkcs11/keys.ts';
 
 const GOOD: Readonly<Record<Pkcs11KeyFlag, boolean>> = {
@@ -67,7 +67,7 @@ it("drops only the warnings about a key's history", () => {
     key({ alwaysSensitive: false, neverExtractable: false, local: false, private: false }),
   ]);
   expect(keys.flatMap(({ faults }) => faults)).toHaveLength(4);
-  expect(keys.flatMap((one) => omitPastExposureWarnings(one).faults)).toEqual([
+  expect(keys.flatMap((one) => omitOnceExtractableWarnings(one).faults)).toEqual([
     { severity: 'warning', text: 'the key can be used without the PIN' },
   ]);
 });

@@ -1,6 +1,6 @@
 import { parseSync, Visitor } from 'rolldown/utils';
 import { describe, expect, it } from 'vitest';
-import { CUSTOM_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../src/vault/api/endpoints.ts';
+import { ENDPOINTS_ADDED_TO_NODE_VAULT, NODE_VAULT_ENDPOINTS } from '../../src/vault/api/endpoints.ts';
 import { readTracked, trackedFiles } from './source-tree.ts';
 
 const sources = trackedFiles().filter((path) => /^src\/.*\.ts$/.test(path) && !path.startsWith('src/vault/api/'));
@@ -75,12 +75,12 @@ describe('the table of endpoints', () => {
   });
 
   it('has no unused entry', () => {
-    const callers = sources.map(readTracked).filter((source) => source.includes('api/commands.ts'));
+    const callers = sources.map(readTracked).filter((source) => source.includes('api/node-vault-commands.ts'));
     // A name counts in a statement that resolves or selects a command, because some names are also common words.
     const statements = callers
       .flatMap((source) => source.split(';\n'))
       .filter((statement) => /apiCall\(|Path\(|command\b/.test(statement));
-    const names = Object.keys({ ...NODE_VAULT_ENDPOINTS, ...CUSTOM_ENDPOINTS });
+    const names = Object.keys({ ...NODE_VAULT_ENDPOINTS, ...ENDPOINTS_ADDED_TO_NODE_VAULT });
     expect(names.filter((name) => !statements.some((statement) => statement.includes(`'${name}'`)))).toEqual([]);
   });
 });

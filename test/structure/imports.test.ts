@@ -101,7 +101,7 @@ describe('imports', () => {
   });
 
   it('leave the KMS plugin a small program of its own', () => {
-    const reached = reachedFrom(['src/hsm/kms/main.ts', 'src/hsm/kms/thread.ts']);
+    const reached = reachedFrom(['src/hsm/kms/main.ts', 'src/hsm/kms/hsm-worker-thread.ts']);
     expect(
       reached.filter((path) => !/^src\/(core\/(platform\/system|[a-z-]+)\.ts|hsm\/(kms|pkcs11)\/)/.test(path)),
     ).toEqual([]);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { PublishedEpochStatement } from '../../src/wallet/shares/share-version-state.ts';
+import type { PublishedShareStatusStatement } from '../../src/wallet/shares/share-version-state.ts';
 import type { PeerSession } from '../../src/vault/cluster/peer.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';
@@ -44,8 +44,8 @@ interface WalletChanges {
 }
 
 /** The list in a reply with a wallet's `statements`. */
-export function statementsIn(body: unknown): readonly PublishedEpochStatement[] {
-  return JSON.parse(String(at(body, 'data', 'data', 'statements'))) as PublishedEpochStatement[];
+export function statementsIn(body: unknown): readonly PublishedShareStatusStatement[] {
+  return JSON.parse(String(at(body, 'data', 'data', 'statements'))) as PublishedShareStatusStatement[];
 }
 
 /** The words that say which node a command runs on. */

@@ -9,7 +9,7 @@ import {
   applyVaultSetupFile,
   type ServerSetupPlan,
 } from '../../cli/apply-vault-setup-file.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { diffResources } from '../../vault/setup/diff.ts';
 import { recordPlannedVaultChanges } from '../../cli/record-planned-vault-changes.ts';

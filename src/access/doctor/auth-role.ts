@@ -1,15 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
-import { apiCall, endpointPath } from '../../vault/api/commands.ts';
+import { apiCall, endpointPath } from '../../vault/api/node-vault-commands.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { readRoleCaCertificate } from '../cert-auth-roles.ts';
-import { createCertificateApiKeyClient } from '../client-certificates.ts';
+import { createClientCertificateManager } from '../client-certificates.ts';
 import type { IssuedApiKey } from '../secret-ids.ts';
-import { createSecretIdApiKeyClient } from '../open-api-key-client.ts';
-import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
+import { createSecretIdManager } from '../open-api-key-client.ts';
+import type { ApiKeyManager } from '../api-key-client-interface.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import { testRoleLogin, createApiKeyTestLogin } from './login.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-policy-paths.ts';
@@ -56,7 +56,7 @@ export async function checkAuthRole(
   if (isAborted()) return setupFindings;
   const findings = [...setupFindings];
 
-  let keys: RoleApiKeyClient | undefined;
+  let keys: ApiKeyManager | undefined;
   let key: IssuedApiKey | undefined;
   let loginMethod = request.testLogins.get(role.name);
   if (
@@ -131,15 +131,10 @@ export async function checkAuthRole(
   return findings;
 }
 
-async function openRole(
-  session: ClusterSession,
-  { method, mount, name }: AuthRoleDefinition,
-): Promise<RoleApiKeyClient> {
+async function openRole(session: ClusterSession, { method, mount, name }: AuthRoleDefinition): Promise<ApiKeyManager> {
   const at = { mount, role: name };
   const keys =
-    method === 'approle'
-      ? await createSecretIdApiKeyClient(session, at)
-      : await createCertificateApiKeyClient(session, at);
+    method === 'approle' ? await createSecretIdManager(session, at) : await createClientCertificateManager(session, at);
   if (keys !== undefined) return keys;
   throw new QuorateError('lease-unknown', `quorate cannot issue API keys for role ${name}`, {
     hint: 'Run quorate access setup to create the role from the setup file.',
@@ -189,7 +184,7 @@ const createLostTokenFinding = (hasLoggedIn: boolean): Finding =>
 
 /** Revokes the key before the tokens, so that a login still in progress fails. */
 async function revokeTestCredentials(
-  keys: RoleApiKeyClient | undefined,
+  keys: ApiKeyManager | undefined,
   key: IssuedApiKey | undefined,
   tokens: TestTokenRevoker,
   lostToken: Finding | undefined,
@@ -209,7 +204,7 @@ async function revokeTestCredentials(
 }
 
 /** Finds test keys left by a killed run, and keys that never expire. */
-async function findLeftovers(client: RoleApiKeyClient): Promise<readonly Finding[]> {
+async function findLeftovers(client: ApiKeyManager): Promise<readonly Finding[]> {
   const { at } = client;
   const keys = await client.list();
   const findings = keys.flatMap(({ accessor, holder, expires }) => {

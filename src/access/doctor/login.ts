@@ -1,14 +1,14 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
 import type { Secret } from '../../core/secret.ts';
-import { writePath } from '../../vault/api/commands.ts';
+import { writePath } from '../../vault/api/node-vault-commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { isClientCertificateMissing, explainCertLoginFailure } from '../../vault/auth/cert.ts';
 import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-request.ts';
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
-import type { RoleApiKeyClient } from '../api-key-client-interface.ts';
+import type { ApiKeyManager } from '../api-key-client-interface.ts';
 import { createExpectedDenialFinding, evaluateLoginDenial, isPermissionDenied } from './login-denial.ts';
 import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
@@ -82,7 +82,7 @@ const TLS_TERMINATED_HINT =
  * @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`.
  */
 export const createApiKeyTestLogin = (
-  { at, role: { networks, roleId } }: RoleApiKeyClient,
+  { at, role: { networks, roleId } }: ApiKeyManager,
   secret: Secret,
 ): TestLoginMethod => ({
   ...{ what: 'the key', networks },

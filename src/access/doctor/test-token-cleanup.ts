@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall, listPath } from '../../vault/api/commands.ts';
+import { apiCall, listPath } from '../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, ClusterSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';

@@ -11,7 +11,7 @@ import {
   createUnchangedPlanEntry,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
-  createCustomChange,
+  createResourceChangeWithCallback,
 } from './setup-plan-helpers.ts';
 import { readDefaultIssuer, findIssuerByCertificate, findManagedPkiCaKey, type PkiIssuer } from './pki-issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
@@ -83,7 +83,7 @@ function planRootCa(
     throw differentCaError(mount, current);
   }
   const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...CA_KEY_PARAMETERS, ttl: lifetime };
-  return createCustomChange({
+  return createResourceChangeWithCallback({
     path,
     lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
@@ -109,7 +109,7 @@ function planIntermediateCsr(
       hint: 'Move the CSR file away, or name another file under request in the setup file.',
     });
   }
-  const key = createCustomChange({
+  const key = createResourceChangeWithCallback({
     path: generateKeyPath,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
@@ -123,7 +123,7 @@ function planIntermediateCsr(
         signal,
       ),
   });
-  const request = createCustomChange({
+  const request = createResourceChangeWithCallback({
     path: generateCsrPath,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
@@ -155,7 +155,7 @@ function planCaImport(
   const configPath = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
-    createCustomChange({
+    createResourceChangeWithCallback({
       path: importPath,
       state,
       lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(caCertificate)}`],
@@ -170,7 +170,7 @@ function planCaImport(
           signal,
         ),
     }),
-    createCustomChange({
+    createResourceChangeWithCallback({
       path: configPath,
       state,
       lines: ['+ set this certificate as the default issuer'],

@@ -17,7 +17,12 @@ interface CustomChangeSpec {
   readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const createCustomChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
+export const createResourceChangeWithCallback = ({
+  path,
+  lines,
+  state = 'new',
+  make,
+}: CustomChangeSpec): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state,
   lines,

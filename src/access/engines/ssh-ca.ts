@@ -7,7 +7,7 @@ import {
   createUnchangedPlanEntry,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
-  createCustomChange,
+  createResourceChangeWithCallback,
 } from './setup-plan-helpers.ts';
 
 interface SshAuthority {
@@ -30,7 +30,7 @@ export async function planSshCa(
   // On OpenBao 2.7.2, every write to config/ca creates another CA and signs with it from then on.
   const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
   if ((await readPublicKey()) !== undefined) return createUnchangedPlanEntry(path);
-  return createCustomChange({
+  return createResourceChangeWithCallback({
     path,
     lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
     async make(applySignal) {

@@ -2,7 +2,11 @@ import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { createUnchangedPlanEntry, createResourceAndVerify, createCustomChange } from './setup-plan-helpers.ts';
+import {
+  createUnchangedPlanEntry,
+  createResourceAndVerify,
+  createResourceChangeWithCallback,
+} from './setup-plan-helpers.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {
@@ -34,7 +38,7 @@ export async function planTransitKey(
   const { type, 'rotate-every': rotationSeconds = 0 } = key;
   const existing = await readKey();
   if (existing === null) {
-    return createCustomChange({
+    return createResourceChangeWithCallback({
       path,
       lines: [`+ a non-exportable transit key: ${type}, ${describeRotation(rotationSeconds)}`],
       make: (applySignal) => {
@@ -70,7 +74,7 @@ export async function planTransitKey(
     one?.auto_rotate_period === rotationSeconds && !one.deletion_allowed;
   if (matchesSetup(existing)) return createUnchangedPlanEntry(path);
   const deletable = existing.deletion_allowed ? ', deletion allowed' : '';
-  return createCustomChange({
+  return createResourceChangeWithCallback({
     path,
     state: 'changed',
     lines: [`- ${describeRotation(existing.auto_rotate_period)}${deletable}`, `+ ${describeRotation(rotationSeconds)}`],

@@ -1,6 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { transitTokenRoleName } from '../../credentials/providers/transit-token.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import type { StaleResource } from '../../vault/setup/stale-resources.ts';

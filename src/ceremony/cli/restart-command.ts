@@ -1,6 +1,6 @@
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { toShellExitStatus } from '../../core/programs/child-job.ts';
+import { toShellExitStatus } from '../../core/programs/child-process-group.ts';
 import type { RestartCommand } from '../people/participant-prompts.ts';
 
 const RESTART_COMMAND_TIMEOUT_MS = 30 * 60_000;

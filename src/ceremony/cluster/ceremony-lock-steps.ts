@@ -17,8 +17,8 @@ import {
 } from './ceremony-lock.ts';
 import { getCeremonyOpenedEvent } from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
-import { cancelRecordedKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
-import { findPendingOperations } from '../rotation/pending-key-operations.ts';
+import { cancelRecordedKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
+import { findPendingOperations } from '../rotation/find-pending-rekey-or-generate-root.ts';
 import { fetchPeerStatuses } from './peer-status.ts';
 
 export const CEREMONY_LOCK_CHECK = 'lock';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { LeaderStatus, Peer } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { promptUntilManualStepVerified } from './manual-restart.ts';

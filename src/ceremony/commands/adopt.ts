@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/cluster-config-entry.ts';
-import { loadCeremonyPrerequisites } from '../adopt/ceremony-prerequisites.ts';
+import { addClusterToConfig, type ClusterConfigEntry } from '../adopt-existing-cluster/cluster-config-entry.ts';
+import { loadCeremonyPrerequisites } from '../adopt-existing-cluster/ceremony-prerequisites.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { diffLines } from '../../core/documents/diff.ts';
 import { hasYamlEntry } from '../../core/documents/edit-yaml.ts';
@@ -9,22 +9,26 @@ import { EXIT } from '../../core/errors.ts';
 import { readTextFile, rewriteFile, writeNewFile } from '../../core/files/files.ts';
 import { formatRelativePath } from '../../core/text-layout.ts';
 import {
-  DRILL_COMMAND,
+  SHARE_DRILL_COMMAND_LINE,
   buildCustodianEnrollCommands,
   type ClusterAdoptionOutcome,
   formatAdoptSummary,
-} from './adopt/summary.ts';
+} from './adopt-existing-cluster/summary.ts';
 import {
   applyClusterSetup,
   type ClusterSetupPlan,
   planClusterSetup,
   assertTokenCanSetUpCluster,
-} from './adopt/cluster-setup.ts';
-import { kubernetesOptions } from './adopt/kubernetes.ts';
-import { discoverPeers } from './adopt/discover-peers.ts';
-import { findAppRoleWithRejectedCredentials } from './adopt/detect-rejected-approle.ts';
-import { addCustodianTokenPrerequisites } from './adopt/custodian-token-setup.ts';
-import { resolveClusterToAdopt, suggestClusterName, logInAsAdministrator } from './adopt/select-cluster.ts';
+} from './adopt-existing-cluster/cluster-setup.ts';
+import { kubernetesOptions } from './adopt-existing-cluster/kubernetes.ts';
+import { discoverPeers } from './adopt-existing-cluster/discover-peers.ts';
+import { findAppRoleWithRejectedCredentials } from './adopt-existing-cluster/detect-rejected-approle.ts';
+import { addCustodianTokenPrerequisites } from './adopt-existing-cluster/custodian-token-setup.ts';
+import {
+  resolveClusterToAdopt,
+  suggestClusterName,
+  logInAsAdministrator,
+} from './adopt-existing-cluster/select-cluster.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
 import { requireConfirmation, renderChange } from '../../cli/confirm-setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
@@ -197,7 +201,7 @@ export const command = defineCommand({
         stanza: plan.stanza,
         next: [
           ...(needsEnrollment ? buildCustodianEnrollCommands(name, seal, rosterFile) : []),
-          hasOtherClusters ? `${DRILL_COMMAND} --cluster ${name}` : DRILL_COMMAND,
+          hasOtherClusters ? `${SHARE_DRILL_COMMAND_LINE} --cluster ${name}` : SHARE_DRILL_COMMAND_LINE,
         ],
       };
       output.result(outcome, () => formatAdoptSummary(outcome, seal, output.paint));
@@ -275,7 +279,7 @@ async function runDrillPreflight(context: CommandContext, cluster: string): Prom
     import('../engine/load-ceremony-script.ts'),
     import('./ceremony/preflight.ts'),
   ]);
-  const loaded = await loadCeremonyScript(await renderDrillScript(cluster), DRILL_COMMAND);
+  const loaded = await loadCeremonyScript(await renderDrillScript(cluster), SHARE_DRILL_COMMAND_LINE);
   const findings = await runLivePreflight(context, loaded, context.cwd, new Map());
   return findings.filter(isErrorFinding);
 }

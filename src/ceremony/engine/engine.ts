@@ -288,12 +288,12 @@ async function preflightRemote(
   const {
     confirmProceedWithoutCustodianTokens,
     checkRemoteCustodianPrerequisites,
-    TICKETS_CHECK_CODE,
+    CUSTODIAN_TOKENS_CHECK_CODE,
     convertCustodianTokenFailuresToWarnings,
   } = await import('../remote/preflight.ts');
   const { accepted, confirm, people } = run;
   const remoteFindings = await checkRemoteCustodianPrerequisites(run, { kind, script, findings });
-  if (accepted.has(TICKETS_CHECK_CODE)) return remoteFindings;
+  if (accepted.has(CUSTODIAN_TOKENS_CHECK_CODE)) return remoteFindings;
   const asWarnings = convertCustodianTokenFailuresToWarnings(remoteFindings);
   if (confirm === undefined || hasBlockingFinding([...findings, ...asWarnings], accepted)) return asWarnings;
   return confirmProceedWithoutCustodianTokens(remoteFindings, people, confirm);

@@ -2,7 +2,7 @@ import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import { filterRecordLines } from '../record/events.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
-import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 
 /**
  * Handles an input timeout: records who submitted a share, and cancels this ceremony's operations on every peer so that

@@ -13,7 +13,7 @@ import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { markSharesVerified } from '../roster/roster.ts';
 import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { wrapLines } from '../../core/text-layout.ts';
 

@@ -9,7 +9,7 @@ import { saveRosterInRecordFolder } from '../roster/save.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
-import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {
@@ -36,7 +36,7 @@ import {
 import { failedCheck, isFailedCheckOverridden, type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
-import { endpointPath } from '../../vault/api/commands.ts';
+import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 
 /**

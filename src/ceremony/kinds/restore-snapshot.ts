@@ -27,7 +27,7 @@ import { rejoinRaftPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
-import { readCeremonyLockTimestamp } from './restore/lock-timestamp.ts';
+import { readCeremonyLockTimestamp } from './restore/read-ceremony-lock-time.ts';
 import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from './restore/cleanup.ts';
 import { createEmptyPeerRestoreSteps } from './restore/snapshot-restore-steps.ts';

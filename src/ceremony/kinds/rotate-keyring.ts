@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { apiCall, writePath } from '../../vault/api/commands.ts';
+import { apiCall, writePath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';

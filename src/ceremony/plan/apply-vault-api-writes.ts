@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';

@@ -1,4 +1,4 @@
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';

@@ -6,7 +6,7 @@ import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { PreflightContext } from '../engine/ceremony-kind.ts';
 import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
 import { checkCeremonyLock } from '../cluster/ceremony-lock.ts';
-import { checkNoPendingOperations } from '../rotation/pending-key-operations.ts';
+import { checkNoPendingOperations } from '../rotation/find-pending-rekey-or-generate-root.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 

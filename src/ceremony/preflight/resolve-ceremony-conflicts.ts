@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_CHECK, offerLockTakeover } from '../cluster/ceremony-lock-steps.ts';
-import { offerToCancelKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
-import { PENDING_OPERATION_CHECK_CODE } from '../rotation/pending-key-operations.ts';
+import { offerToCancelKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
+import { PENDING_OPERATION_CHECK_CODE } from '../rotation/find-pending-rekey-or-generate-root.ts';
 import type { PreflightFinding } from './findings.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 

@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
-import { mayShareCountTowardThreshold, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
+import { wasSharePossiblyAccepted, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
 import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
@@ -34,7 +34,7 @@ export async function collectSharesRemotely(
       const current = await operation.status(run.signal);
       if (current.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
       const over = current.state !== 'collecting';
-      const submittedCount = received.filter(mayShareCountTowardThreshold).length;
+      const submittedCount = received.filter(wasSharePossiblyAccepted).length;
       // A share with an unknown outcome may not have counted, so another custodian may hold the result.
       const isResultMissing = over && awaits !== undefined && received.every((one) => one[awaits] === undefined);
       const expectedReceipts = isResultMissing ? Math.min(submittedCount + 1, set.roster?.shares.length ?? 0) : 0;

@@ -17,7 +17,7 @@ import {
   throwTooFewShares,
   createWrongSharesError,
 } from './share-collection-options.ts';
-import { listAcceptedShares } from './started-key-operations.ts';
+import { listAcceptedShares } from './start-rekey-or-generate-root.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
 import type { QuorumOperation, ShareSubmissionProgress } from './share-submission-types.ts';
 import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { SharePromptOptions } from '../shares/share-prompt.ts';
-import type { CustodianTask } from '../remote/custodian-task.ts';
+import type { CustodianTask } from '../remote/action-requested-from-custodian.ts';
 import type { QuorumOperationResult, QuorumOperation } from './share-submission-types.ts';
 import type { ShareSet } from './share-set.ts';
 

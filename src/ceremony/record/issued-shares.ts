@@ -31,7 +31,7 @@ export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly 
 }
 
 /** Returns the folder of the share set that an event belongs to: the last set issued before line `seq`. */
-export function findShareFolderAtSeq(lines: readonly RecordLine[], seq: number): string | undefined {
+export function findShareFolderForRecordLine(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)
     .map(getShareFolder)

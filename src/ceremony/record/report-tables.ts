@@ -1,7 +1,7 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findShareFolderAtSeq } from './issued-shares.ts';
+import { listIssuedShareSets, findShareFolderForRecordLine } from './issued-shares.ts';
 import {
   renderHtmlCode,
   renderDefinitionList,
@@ -61,7 +61,7 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   );
   const rows = [
     ...proved.map((line) => {
-      const folder = findShareFolderAtSeq(lines, line.seq) ?? '';
+      const folder = findShareFolderForRecordLine(lines, line.seq) ?? '';
       const invalid = invalidFolders.has(folder)
         ? safeHtml`<span class="bad">invalid, discarded: ${folder}/</span><br />`
         : '';

@@ -1,5 +1,5 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';

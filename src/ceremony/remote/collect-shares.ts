@@ -9,15 +9,19 @@ import {
 } from './verify-custodian-receipt.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { createCeremonyInvitation, recordTokensIssuedAfterInvitation } from './create-invitation.ts';
-import { saveLateReceipt, saveCustodianReceipt, loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
+import {
+  saveReceiptReceivedAfterStep,
+  saveCustodianReceipt,
+  loadCustodianReceiptsFromRecord,
+} from './custodian-receipt-store.ts';
 import {
   formatPeerResponsesToSubmittedShare,
-  mayShareCountTowardThreshold,
+  wasSharePossiblyAccepted,
   parseCustodianReceipt,
   type CustodianReceiptBody,
   hashEncodedCustodianReceipt,
 } from './custodian-receipt.ts';
-import type { CustodianTask } from './custodian-task.ts';
+import type { CustodianTask } from './action-requested-from-custodian.ts';
 import { isRequestToJoinShareQueue, ShareSubmissionQueue } from './share-submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
@@ -128,7 +132,7 @@ async function collectReceipts(
     if (counted > maxCounted) lastProgressAt = Date.now();
     const hasWrongShares = held.some(reportsWrongShares);
     if (hasWrongShares || fell || (!over && counted < maxCounted)) resetAt ??= Date.now();
-    const submitted = held.filter(mayShareCountTowardThreshold).length;
+    const submitted = held.filter(wasSharePossiblyAccepted).length;
     // Wait for the receipt that reports the rejection, and for those of the other shares in the rejected set.
     const isRejectionReported = hasWrongShares && submitted >= needed;
     if (isRejectionReported || Date.now() - (resetAt ?? Infinity) > PROGRESS_RESET_WAIT_MS)
@@ -225,7 +229,7 @@ async function processReceipt(
     const key = await remote.signer(receipt);
     const allSigners = [...signers, ...(run.roster?.shares ?? [])];
     if (isReceiptForEarlierInvitation(run, invitation, allSigners, receipt, key)) {
-      await saveLateReceipt(run, receipt, key ?? '');
+      await saveReceiptReceivedAfterStep(run, receipt, key ?? '');
       run.people.say(
         `  receipt of ${who}, for an earlier invitation: saved with the record, but it no longer counts toward this step`,
       );

@@ -14,7 +14,7 @@ import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import { type SentCeremonyInvitation, listSentCeremonyInvitations, INVITATION_CHECK_CODE } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
-import { getRequestedKeyOperationKind, type CustodianTask } from './custodian-task.ts';
+import { getRequestedKeyOperationKind, type CustodianTask } from './action-requested-from-custodian.ts';
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 

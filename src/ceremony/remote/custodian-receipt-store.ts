@@ -37,7 +37,11 @@ export async function saveCustodianReceipt(
 }
 
 /** Saves a late receipt, which no longer counts, beside the record. */
-export async function saveLateReceipt(run: CeremonyContext, receipt: CustodianReceipt, ssh: string): Promise<void> {
+export async function saveReceiptReceivedAfterStep(
+  run: CeremonyContext,
+  receipt: CustodianReceipt,
+  ssh: string,
+): Promise<void> {
   await writeReceipt(run, receipt, ssh, `late; ${summariseResponses(receipt.body)}`);
 }
 

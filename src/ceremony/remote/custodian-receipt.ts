@@ -8,7 +8,7 @@ import {
   parseJsonOrUndefined,
   encodePasteableMessage,
 } from './single-line-message-encoding.ts';
-import { custodianTaskSchema } from './custodian-task.ts';
+import { custodianTaskSchema } from './action-requested-from-custodian.ts';
 
 /**
  * A receipt is a custodian's reply to an invitation, signed with their SSH key. It states the action, the ceremony,
@@ -75,7 +75,7 @@ const receiptBodySchema = v.strictObject({
 });
 
 export type CustodianReceiptBody = v.InferOutput<typeof receiptBodySchema>;
-export type PeerResponseToSubmittedShare = v.InferOutput<typeof peerResponseSchema>;
+export type VaultResponseToSubmittedShare = v.InferOutput<typeof peerResponseSchema>;
 
 /** A parsed receipt whose signature is not yet verified. */
 export interface CustodianReceipt {
@@ -124,7 +124,7 @@ export function parseCustodianReceipt(line: string): CustodianReceipt {
 }
 
 /** Returns false if every server refused the share. */
-export function mayShareCountTowardThreshold({ said }: CustodianReceiptBody): boolean {
+export function wasSharePossiblyAccepted({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
@@ -133,7 +133,7 @@ export const RETIRE_OLD_SHARES_STEP = 'retire';
 
 export function isExpectedOldShareRejection(
   { give, step }: Pick<CustodianReceiptBody, 'give' | 'step'>,
-  answer: PeerResponseToSubmittedShare['answer'],
+  answer: VaultResponseToSubmittedShare['answer'],
 ): boolean {
   return answer === 'wrong set' && give === 'rotation' && step === RETIRE_OLD_SHARES_STEP;
 }

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 
 /**
@@ -12,14 +12,14 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 
 const MAX_GENERATIONS = 100;
 
-export const buildTicketNamePrefix = (ceremony: string): string => `quorate-ticket-${ceremony}`;
+export const buildCustodianTokenNamePrefix = (ceremony: string): string => `quorate-ticket-${ceremony}`;
 
 /** The first generation has no suffix, as in tickets that version 0.1.0 issued. */
-export const buildTicketPolicyName = (ceremony: string, generation: number): string =>
-  `${buildTicketNamePrefix(ceremony)}${generation === 1 ? '' : `-${generation}`}`;
+export const buildCustodianTokenPolicyName = (ceremony: string, generation: number): string =>
+  `${buildCustodianTokenNamePrefix(ceremony)}${generation === 1 ? '' : `-${generation}`}`;
 
-export const buildRevocationMarkerName = (ceremony: string, generation: number): string =>
-  `${buildTicketNamePrefix(ceremony)}-revoked-${generation}`;
+export const buildRevokedTokensMarkerPolicyName = (ceremony: string, generation: number): string =>
+  `${buildCustodianTokenNamePrefix(ceremony)}-revoked-${generation}`;
 
 /** @throws QuorateError `denied`, `server-error`. */
 export async function hasAclPolicy(session: PeerSession, name: string): Promise<boolean> {
@@ -30,9 +30,9 @@ export async function hasAclPolicy(session: PeerSession, name: string): Promise<
  * Returns the first generation that has not been revoked. Its policy may not exist yet.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
-export async function findCurrentTicketGeneration(session: PeerSession, ceremony: string): Promise<number> {
+export async function findUnrevokedPolicyGeneration(session: PeerSession, ceremony: string): Promise<number> {
   for (let generation = 1; generation <= MAX_GENERATIONS; generation += 1) {
-    if (!(await hasAclPolicy(session, buildRevocationMarkerName(ceremony, generation)))) return generation;
+    if (!(await hasAclPolicy(session, buildRevokedTokensMarkerPolicyName(ceremony, generation)))) return generation;
   }
   throw new QuorateError(
     'server-response',

@@ -1,5 +1,5 @@
 import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
-import { endpointPath } from '../../vault/api/commands.ts';
+import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';

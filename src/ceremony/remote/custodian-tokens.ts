@@ -1,18 +1,18 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { isQuorateError, rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
+import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
-import { writeSetupAnnouncement } from '../../vault/setup/setup-announcements.ts';
+import { writeExpectedConfigChanges } from '../../vault/setup/expected-config-changes.ts';
 import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
 import type { CeremonyInvitation } from './invitation.ts';
-import { getRequestedKeyOperationKind } from './custodian-task.ts';
+import { getRequestedKeyOperationKind } from './action-requested-from-custodian.ts';
 import {
-  buildRevocationMarkerName,
-  buildTicketNamePrefix,
-  buildTicketPolicyName,
-  findCurrentTicketGeneration,
+  buildRevokedTokensMarkerPolicyName,
+  buildCustodianTokenNamePrefix,
+  buildCustodianTokenPolicyName,
+  findUnrevokedPolicyGeneration,
   hasAclPolicy,
 } from './custodian-token-policy-names.ts';
 import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts';
@@ -59,7 +59,7 @@ export interface CustodianTokenIssuer {
 export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
   session,
   async announce(paths) {
-    await writeSetupAnnouncement(dirname(folder), session, {
+    await writeExpectedConfigChanges(dirname(folder), session, {
       command: 'quorate ceremony',
       paths: [...paths],
     }).catch(rethrowUnexpected);
@@ -73,7 +73,7 @@ const TICKET_POLICY_HINT =
   "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.";
 
 export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
-  `${buildTicketNamePrefix(ceremony)}-${toAsciiRoleName(holder)}`;
+  `${buildCustodianTokenNamePrefix(ceremony)}-${toAsciiRoleName(holder)}`;
 
 /**
  * Converts a holder's name for use in a token role name, which must be ASCII (OpenBao 2.7.2: 404 `unsupported path`
@@ -206,8 +206,8 @@ export async function restrictCustodianTokensToCurrentOperation(
   const { ceremony } = invitation;
   let generation: number;
   try {
-    generation = await findCurrentTicketGeneration(issuer.session, ceremony);
-    if (!(await hasAclPolicy(issuer.session, buildTicketPolicyName(ceremony, generation)))) return false;
+    generation = await findUnrevokedPolicyGeneration(issuer.session, ceremony);
+    if (!(await hasAclPolicy(issuer.session, buildCustodianTokenPolicyName(ceremony, generation)))) return false;
   } catch (error) {
     if (isQuorateError(error, 'denied')) return undefined;
     throw error;
@@ -227,9 +227,9 @@ export async function writeCustodianTokenPolicy(
   invitation: CeremonyInvitation | undefined,
   home: string,
 ): Promise<string> {
-  const generation = await findCurrentTicketGeneration(issuer.session, ceremony).catch(addTicketPolicyHint);
+  const generation = await findUnrevokedPolicyGeneration(issuer.session, ceremony).catch(addTicketPolicyHint);
   await writePolicyOfGeneration(issuer, { ceremony, generation }, invitation, home);
-  return buildTicketPolicyName(ceremony, generation);
+  return buildCustodianTokenPolicyName(ceremony, generation);
 }
 
 async function writePolicyOfGeneration(
@@ -239,12 +239,12 @@ async function writePolicyOfGeneration(
   home: string,
 ): Promise<void> {
   const { session } = issuer;
-  const name = buildTicketPolicyName(ceremony, generation);
+  const name = buildCustodianTokenPolicyName(ceremony, generation);
   const purpose = invitation === undefined ? undefined : getRequestedKeyOperationKind(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
   await writeAclPolicy(issuer, name, renderCustodianTokenPolicy(ceremony, invitation, home, endpoint));
   // A concurrent revocation writes its marker before it deletes the policy, so one of the two deletions comes last.
-  if (!(await hasAclPolicy(session, buildRevocationMarkerName(ceremony, generation)))) return;
+  if (!(await hasAclPolicy(session, buildRevokedTokensMarkerPolicyName(ceremony, generation)))) return;
   await deleteAclPolicy(issuer, name);
   throw new QuorateError('denied', "another command has just revoked the custodians' tokens for this ceremony", {
     hint: 'Issue new tokens with quorate custodian ticket.',
@@ -342,22 +342,22 @@ export async function deleteCustodianTokenPolicyAndRoles(
   options: { readonly isCeremonyComplete: boolean },
 ): Promise<boolean> {
   const { session } = issuer;
-  const current = await findCurrentTicketGeneration(session, ceremony);
+  const current = await findUnrevokedPolicyGeneration(session, ceremony);
   let hadPolicy = false;
   // An earlier generation still has its policy if its revocation was interrupted.
   for (let generation = current; generation >= 1; generation -= 1) {
-    const name = buildTicketPolicyName(ceremony, generation);
+    const name = buildCustodianTokenPolicyName(ceremony, generation);
     if (!(await hasAclPolicy(session, name))) continue;
     hadPolicy = true;
     if (generation === current && !options.isCeremonyComplete) {
       const marker = `# Stops quorate from reusing the policy name ${name}, which revoked tokens refer to.`;
-      await writeAclPolicy(issuer, buildRevocationMarkerName(ceremony, generation), marker);
+      await writeAclPolicy(issuer, buildRevokedTokensMarkerPolicyName(ceremony, generation), marker);
     }
     await deleteAclPolicy(issuer, name);
   }
   if (!hadPolicy) return false;
   const roles = (await session.list(listPath('listTokenRoles')))
-    .filter((role) => role.startsWith(`${buildTicketNamePrefix(ceremony)}-`))
+    .filter((role) => role.startsWith(`${buildCustodianTokenNamePrefix(ceremony)}-`))
     .map((role) => deletePath('removeTokenRole', { role_name: role }));
   await issuer.announce(roles);
   for (const role of roles) await requestOrThrow(session, 'DELETE', role);

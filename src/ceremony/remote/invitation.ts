@@ -10,7 +10,7 @@ import {
 } from './single-line-message-encoding.ts';
 import { hasValidCeremonySessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 import { personNameSchema } from '../engine/ceremony-script-schema.ts';
-import { custodianTaskSchema } from './custodian-task.ts';
+import { custodianTaskSchema } from './action-requested-from-custodian.ts';
 
 /**
  * An invitation is the administrator's request to remote custodians: the ceremony, its script, the task, and the

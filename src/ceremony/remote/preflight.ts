@@ -21,7 +21,7 @@ import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
 const SSH_KEYS_CHECK_CODE = 'ssh-keys';
-export const TICKETS_CHECK_CODE = 'tickets';
+export const CUSTODIAN_TOKENS_CHECK_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
   "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The custodian roster must list each key's fingerprint, under pgp.";
@@ -58,7 +58,7 @@ export async function checkRemoteCustodianPrerequisites(
   if (run.cluster.namespace !== undefined) {
     const problem =
       "a namespace accepts shares only with a Vault token, and quorate issues custodians' tokens automatically only for ceremonies of the whole cluster";
-    return [...signingFindings, failedCheck(TICKETS_CHECK_CODE, problem, MANUAL_TICKETS_HINT)];
+    return [...signingFindings, failedCheck(CUSTODIAN_TOKENS_CHECK_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signingFindings;
   const active = statuses.find(({ state }) => state === 'active')?.peer;
@@ -67,7 +67,7 @@ export async function checkRemoteCustodianPrerequisites(
     return [
       ...signingFindings,
       preflightNotice(
-        TICKETS_CHECK_CODE,
+        CUSTODIAN_TOKENS_CHECK_CODE,
         'Tickets (Vault tokens for custodians) were not checked: that needs an active node and working credentials.',
       ),
     ];
@@ -106,7 +106,10 @@ async function checkTickets(
   let roleProblem: CustodianTokenSetupProblem | undefined;
   try {
     if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
-      return passedCheck(TICKETS_CHECK_CODE, 'custodians need no token: the server accepts their shares without one');
+      return passedCheck(
+        CUSTODIAN_TOKENS_CHECK_CODE,
+        'custodians need no token: the server accepts their shares without one',
+      );
     }
     roleProblem = await withPeerSession(run, active, (session) => findCustodianTokenRoleProblem(session, run.signal));
   } catch (error) {
@@ -135,18 +138,18 @@ async function checkTickets(
   ];
   if (problems.length === 0)
     return passedCheck(
-      TICKETS_CHECK_CODE,
+      CUSTODIAN_TOKENS_CHECK_CODE,
       `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`,
     );
   return failedCheck(
-    TICKETS_CHECK_CODE,
+    CUSTODIAN_TOKENS_CHECK_CODE,
     problems.map(({ problem }) => problem).join('; '),
     problems.map(({ fix }) => fix).join(' '),
   );
 }
 
 const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
-  code === TICKETS_CHECK_CODE && severity === 'error';
+  code === CUSTODIAN_TOKENS_CHECK_CODE && severity === 'error';
 
 const describeTicketProblem = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
   `Tickets (Vault tokens for submitting shares) cannot be issued automatically to remote custodians: ${finding}.`,
@@ -161,7 +164,7 @@ export function convertCustodianTokenFailuresToWarnings(
     'Not checked whether the custodians have their own credentials, or will be issued Vault tokens (tickets) manually.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
-      ? [...describeTicketProblem(one), unchecked].map((line) => preflightNotice(TICKETS_CHECK_CODE, line))
+      ? [...describeTicketProblem(one), unchecked].map((line) => preflightNotice(CUSTODIAN_TOKENS_CHECK_CODE, line))
       : [one],
   );
 }
@@ -177,5 +180,5 @@ export async function confirmProceedWithoutCustodianTokens(
   for (const line of describeTicketProblem(problem)) people.say(line);
   if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
   const confirmed = `the administrator confirmed that custodians have their own credentials or get Vault tokens (tickets) by hand (${problem.message})`;
-  return findings.map((one) => (one === problem ? passedCheck(TICKETS_CHECK_CODE, confirmed) : one));
+  return findings.map((one) => (one === problem ? passedCheck(CUSTODIAN_TOKENS_CHECK_CODE, confirmed) : one));
 }

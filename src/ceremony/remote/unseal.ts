@@ -21,7 +21,7 @@ import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
 import { loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
-import { mayShareCountTowardThreshold, type CustodianReceiptBody } from './custodian-receipt.ts';
+import { wasSharePossiblyAccepted, type CustodianReceiptBody } from './custodian-receipt.ts';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -106,7 +106,7 @@ async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStat
   const counted = Math.max(...sealed.map(({ seal }) => seal?.progress ?? 0));
   if (previousNonce !== undefined && counted > 0) {
     const receipts = (await loadCustodianReceiptsFromRecord(run)).filter(
-      (one) => one.nonce === previousNonce && mayShareCountTowardThreshold(one),
+      (one) => one.nonce === previousNonce && wasSharePossiblyAccepted(one),
     );
     if (receipts.length <= counted) return previousNonce;
     run.people.say(
@@ -147,7 +147,7 @@ export function createUnsealProgressPoller(
     const progress = Math.max(0, ...statuses.map((one) => (isPeerUnsealed(one) ? needed : (one.seal?.progress ?? 0))));
     // A joining Raft follower reports 0 after its last share, so only a receipt shows that a set was rejected.
     const counted = Math.max(maxCounted, progress);
-    const submitted = received.filter(mayShareCountTowardThreshold).length;
+    const submitted = received.filter(wasSharePossiblyAccepted).length;
     if (counted > maxCounted || submitted > receiptCount) lastProgressAt = Date.now();
     [maxCounted, receiptCount] = [counted, submitted];
     // A restarted peer has lost its unseal progress, and needs another invitation.

@@ -1,22 +1,22 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import {
   isKeyOperationAlreadyInProgress,
-  type KeyOperationStatus,
-  parseKeyOperationStatus,
+  type RekeyOrGenerateRootStatus,
+  parseRekeyOrGenerateRootStatus,
   requestKeyOperationStart,
-} from '../quorum/key-operation-responses.ts';
-import { cancelKeyOperation } from '../quorum/key-operation-client.ts';
-import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/started-key-operations.ts';
+} from '../quorum/rekey-and-generate-root-responses.ts';
+import { cancelKeyOperation } from '../quorum/rekey-and-generate-root-client.ts';
+import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/start-rekey-or-generate-root.ts';
 import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
 /** The status of `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
-export interface RootGenerationStatus extends KeyOperationStatus {
+export interface RootGenerationStatus extends RekeyOrGenerateRootStatus {
   readonly otpLength: number;
 }
 
@@ -107,5 +107,5 @@ function parseAttemptStatus(session: PeerSession, path: string, response: VaultR
   }
   if (response.status !== 200) throw toResponseError(session.peer.name, path, response);
   const { otp_length: otpLength } = getResponseData(response);
-  return { ...parseKeyOperationStatus(response), otpLength: typeof otpLength === 'number' ? otpLength : 26 };
+  return { ...parseRekeyOrGenerateRootStatus(response), otpLength: typeof otpLength === 'number' ? otpLength : 26 };
 }

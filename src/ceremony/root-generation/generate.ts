@@ -3,16 +3,16 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { SharePromptOptions } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../vault/responses/parse.ts';
 import { type ActiveNodeSession, withActiveNodeChangeDetection, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
 import { recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
-import { ServerKeyOperation } from '../quorum/key-operation-client.ts';
+import { RekeyOrGenerateRootClient } from '../quorum/rekey-and-generate-root-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
+import { wasKeyOperationStartedByCeremony } from '../quorum/start-rekey-or-generate-root.ts';
 import {
   type RootGenerationStatus,
   cancelRootGeneration,
@@ -21,13 +21,13 @@ import {
   startRootGeneration,
 } from './attempt.ts';
 import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './revoke.ts';
-import { confirmCancelOperation } from '../rotation/cancel-stale-key-operations.ts';
+import { confirmCancelOperation } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 import { decodeRootToken, generateOtp } from './otp.ts';
 import {
   getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
   recordFinalGenerateRootShare,
-  recordNoLostRootToken,
+  recordRootTokensAccountedFor,
 } from './root-token-inventory.ts';
 import { isRunningWithoutToken } from './unauthenticated-endpoints.ts';
 
@@ -128,7 +128,7 @@ async function collect(
   nonce: string,
   { roster, unlistedShare }: SharePromptOptions,
 ): Promise<{ readonly encoded: string } | Restart> {
-  const operation = await ServerKeyOperation.on(leadership.session, 'generate-root', { nonce, leadership });
+  const operation = await RekeyOrGenerateRootClient.on(leadership.session, 'generate-root', { nonce, leadership });
   const set: ShareSet = { name: 'the shares', ...omitUndefined({ roster }) };
   const collected = await collectShares(run, operation, set, {
     task: () => ({ give: 'root-token', nonce }),
@@ -194,7 +194,7 @@ async function cleanUpAttempt(
     const hasNoBaseline =
       mayHaveUnrevokedRootToken(run) &&
       (getPreexistingRootTokenAccessors(run) === undefined || isRunningWithoutToken(run));
-    if (cancelled && isStillLeader && hasNoBaseline) await recordNoLostRootToken(run);
+    if (cancelled && isStillLeader && hasNoBaseline) await recordRootTokensAccountedFor(run);
     if (revokeOrphans) await revokeOrphanedRootTokens(run);
   } catch (error) {
     // The original error is more useful, and a resume repeats the clean-up.

@@ -9,7 +9,7 @@ import { revokeTokenAndVerify } from '../kinds/init/verify-break-glass-access.ts
 import {
   getPreexistingRootTokenAccessors,
   mayHaveUnrevokedRootToken,
-  recordNoLostRootToken,
+  recordRootTokensAccountedFor,
   revokeByAccessor,
   type RootTokenInfo,
   listRootTokens,
@@ -79,7 +79,7 @@ export async function revokeOrphanedRootTokens(context: CeremonyContext): Promis
     const newTokens = (await listRootTokens(session)).filter(({ accessor }) => !preexisting.has(accessor));
     const [lostToken, ...otherGenerated] = newTokens.filter(({ generated }) => generated);
     if (lostToken === undefined) {
-      await recordNoLostRootToken(run);
+      await recordRootTokensAccountedFor(run);
     } else if (otherGenerated.length === 0) {
       await revokeLostRootToken(run, session, lostToken.accessor);
     } else {
@@ -163,7 +163,7 @@ async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession)
   if (tokens === undefined)
     await confirmManualSearch(run, 'the ceremony token lacks the capabilities to search for root tokens');
   else if (tokens.length > 0) await confirmManualSearch(run, 'none of the listed root tokens was revoked');
-  await recordNoLostRootToken(run);
+  await recordRootTokensAccountedFor(run);
 }
 
 /** Lists quorum-generated root tokens, newest first. Returns undefined if the session is not permitted to list them. */

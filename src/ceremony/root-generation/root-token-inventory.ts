@@ -1,5 +1,5 @@
 import { isNoResponseError, QuorateError } from '../../core/errors.ts';
-import { apiCall, endpointPath, listPath } from '../../vault/api/commands.ts';
+import { apiCall, endpointPath, listPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
@@ -196,6 +196,6 @@ export function mayHaveUnrevokedRootToken(run: Pick<CeremonyContext, 'events'>):
   return finalShareIndex > settledIndex;
 }
 
-export async function recordNoLostRootToken(run: CeremonyContext): Promise<void> {
+export async function recordRootTokensAccountedFor(run: CeremonyContext): Promise<void> {
   await run.record({ event: 'last-share.void', operation: 'root-token', reason: 'no token alive' });
 }

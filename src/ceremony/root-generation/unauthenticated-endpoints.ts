@@ -1,5 +1,5 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';

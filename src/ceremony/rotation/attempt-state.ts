@@ -2,7 +2,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
-import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts';
+import { getStartedKeyOperationNonce } from '../quorum/start-rekey-or-generate-root.ts';
 
 /**
  * Derives a rotation's progress from its record. The servers report the current state; the record shows which

@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import { mayShareCountTowardThreshold } from '../remote/custodian-receipt.ts';
+import { wasSharePossiblyAccepted } from '../remote/custodian-receipt.ts';
 import { loadCustodianReceiptsForRotation } from '../remote/custodian-receipt-store.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
@@ -9,7 +9,7 @@ import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
 import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
 import { collectCurrentShares } from './collect-shares.ts';
-import { type RunOnActiveNode, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
+import { type ActiveNodeSessionRunner, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
 import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './wait-for-auto-unseal.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
@@ -22,7 +22,7 @@ import {
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { ensureRecentSnapshot } from './pre-rotation-snapshot.ts';
 import { withLockReleaseOnFailure, createRotationLockStep } from './rotation-step-list.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { assertReadyToCompleteRotation } from './verify-new-shares.ts';
 import { cancelOwnRotation, withStartedRotation } from './start-and-cancel-rotation.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
@@ -120,7 +120,8 @@ async function resolveOutcome(run: CeremonyContext, plan: AutoPlan): Promise<voi
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
   warnRotationOutcomeUnknown(run, attempt.events);
-  const onActiveNode: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
+  const onActiveNode: ActiveNodeSessionRunner = (work) =>
+    runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
   const checkAndRepair = async (): Promise<'repaired' | 'given again' | undefined> => {
     if (await onActiveNode((leadership) => cancelIfAwaitingShares(run, leadership))) {
       run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
@@ -159,7 +160,7 @@ async function isAuthorised(run: CeremonyContext): Promise<boolean> {
   const attempt = requireRotationAttempt(run);
   if (wasLastShareEnteredLocally(attempt)) return true;
   const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
-  const submitters = new Set(receipts.filter(mayShareCountTowardThreshold).map(({ custodian }) => custodian));
+  const submitters = new Set(receipts.filter(wasSharePossiblyAccepted).map(({ custodian }) => custodian));
   return submitters.size >= (run.roster?.threshold ?? 1);
 }
 

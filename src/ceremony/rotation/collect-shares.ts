@@ -3,9 +3,9 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
 import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/share-collection-options.ts';
-import { ServerKeyOperation } from '../quorum/key-operation-client.ts';
+import { RekeyOrGenerateRootClient } from '../quorum/rekey-and-generate-root-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { KeyOperationPurpose } from '../quorum/started-key-operations.ts';
+import type { KeyOperationPurpose } from '../quorum/start-rekey-or-generate-root.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt-state.ts';
 import type { RotationOperation, KeyRotationKind } from './rotation-api.ts';
 
@@ -26,7 +26,7 @@ export async function collectCurrentShares(
   options: Omit<ShareCollectionOptions, 'task'> = {},
 ): Promise<ShareCollectionResult> {
   const vanishes = options.last?.decides === true;
-  const operation = await ServerKeyOperation.on(leadership.session, purpose, { nonce, leadership, vanishes });
+  const operation = await RekeyOrGenerateRootClient.on(leadership.session, purpose, { nonce, leadership, vanishes });
   return collectShares(run, operation, set, { ...options, task: () => ({ give: 'rotation', nonce, purpose, use }) });
 }
 
@@ -55,7 +55,7 @@ export async function collectNewShares(
   prepare: () => Promise<void> = () => Promise.resolve(),
 ): Promise<ShareCollectionResult> {
   const isSent = (): boolean => getCurrentRotationAttempt(run.events)?.lastCallSent === true;
-  const operation = await ServerKeyOperation.on(leadership.session, purpose, { verifies: true, leadership });
+  const operation = await RekeyOrGenerateRootClient.on(leadership.session, purpose, { verifies: true, leadership });
   try {
     return await collectShares(run, operation, set, {
       task: (nonce) => ({ give: 'verification', nonce, purpose }),

@@ -5,7 +5,7 @@ import { type OldOrNewSharesVerdict, recordNoValidShares, hasSameLeaderSinceLast
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 
 /*
@@ -27,7 +27,7 @@ import { toResponseError } from '../../vault/responses/errors.ts';
  */
 
 /** Runs `work` on the active node. */
-export type RunOnActiveNode = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
+export type ActiveNodeSessionRunner = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
 
 /**
  * Runs drills to determine which shares are valid. Call it only once no leader holds the pending verification, which a
@@ -37,7 +37,7 @@ export type RunOnActiveNode = <T>(work: (leadership: ActiveNodeSession) => Promi
 export async function findValidShareSet(
   run: CeremonyContext,
   plan: RotationPlan,
-  onActiveNode: RunOnActiveNode,
+  onActiveNode: ActiveNodeSessionRunner,
 ): Promise<OldOrNewSharesVerdict> {
   run.people.say(
     '  The active node no longer has the pending verification of the new shares. Testing both sets (a drill) to find out which shares are valid.',
@@ -86,7 +86,7 @@ export async function findValidShareSet(
 async function confirmStoredUnsealKey(
   run: CeremonyContext,
   plan: RotationPlan,
-  onActiveNode: RunOnActiveNode,
+  onActiveNode: ActiveNodeSessionRunner,
   newShares: ShareSet,
   oldShares: ShareSet,
 ): Promise<OldOrNewSharesVerdict> {

@@ -1,6 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { apiCall, endpointPath } from '../../vault/api/commands.ts';
+import { apiCall, endpointPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { PreflightContext } from '../engine/ceremony-kind.ts';
 import {
@@ -16,7 +16,7 @@ import { formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
 import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { KeyOperationStatus } from '../quorum/key-operation-responses.ts';
+import type { RekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
 import { checkSealCanEncrypt } from './check-seal-can-encrypt.ts';
 import { checkRaftVoters } from './raft-voters.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
@@ -191,7 +191,7 @@ async function checkAuditDevices(session: PeerSession): Promise<PreflightFinding
 function checkRosterMatches(
   run: PreflightContext,
   purpose: KeyRotationKind,
-  status: KeyOperationStatus,
+  status: RekeyOrGenerateRootStatus,
   shares: number,
 ): PreflightFinding {
   const { roster } = run;

@@ -5,12 +5,12 @@ import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
 import { getCurrentRotationAttempt, type OldOrNewSharesVerdict, recordNoValidShares } from './attempt-state.ts';
-import { findValidShareSet, type RunOnActiveNode, createNoValidSharesError } from './find-valid-shares.ts';
+import { findValidShareSet, type ActiveNodeSessionRunner, createNoValidSharesError } from './find-valid-shares.ts';
 import { RotationOperation } from './rotation-api.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { areEnoughPeersUnsealed, tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { collectNewShares } from './collect-shares.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
@@ -142,7 +142,7 @@ export function warnRotationOutcomeUnknown(
 /** Repairs the cluster and returns the valid set of shares. Records each intermediate result. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<OldOrNewSharesVerdict> {
   const unseals = { without: 0 };
-  const onActiveNode: RunOnActiveNode = (work) =>
+  const onActiveNode: ActiveNodeSessionRunner = (work) =>
     runWhenLeaderElected(run, work, () => unsealForElection(run, plan, unseals));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');

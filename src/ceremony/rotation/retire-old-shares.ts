@@ -14,7 +14,7 @@ import { buildRotatedRoster, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../remote/custodian-receipt.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 const OLD_SHARES_CHECK_CODE = 'old-shares';

@@ -1,16 +1,16 @@
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
+import { apiCall, type ApiCall, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import {
   isKeyOperationAlreadyInProgress,
-  fetchKeyOperationStatus,
-  type KeyOperationStatus,
-  parseKeyOperationStatus,
+  fetchRekeyOrGenerateRootStatus,
+  type RekeyOrGenerateRootStatus,
+  parseRekeyOrGenerateRootStatus,
   requestKeyOperationStart,
-} from '../quorum/key-operation-responses.ts';
-import { cancelKeyOperation } from '../quorum/key-operation-client.ts';
+} from '../quorum/rekey-and-generate-root-responses.ts';
+import { cancelKeyOperation } from '../quorum/rekey-and-generate-root-client.ts';
 
 export type KeyRotationKind = 'rotate-root-key' | 'rotate-recovery-key';
 
@@ -56,8 +56,8 @@ export class RotationOperation {
   }
 
   /** @throws QuorateError `denied`, `sealed`, `server-error` (also if the seal has no shares of this kind). */
-  async status(): Promise<KeyOperationStatus> {
-    return parseKeyOperationStatus(
+  async status(): Promise<RekeyOrGenerateRootStatus> {
+    return parseRekeyOrGenerateRootStatus(
       await this.#requestOrThrow(...apiCall('readRotationStatus', { operation: this.path })),
     );
   }
@@ -66,7 +66,7 @@ export class RotationOperation {
    * Starts the rotation. After a lost response, use `status` to find out whether it started.
    * @throws QuorateError as `status`; transport errors; `ceremony-locked` if another rotation is in progress.
    */
-  async start(request: RotationRequest): Promise<KeyOperationStatus & { readonly replyText: string }> {
+  async start(request: RotationRequest): Promise<RekeyOrGenerateRootStatus & { readonly replyText: string }> {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
     const shareFields = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
     const body = { secret_shares: shares, secret_threshold: threshold, ...shareFields };
@@ -77,11 +77,11 @@ export class RotationOperation {
         hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
       });
     }
-    return { ...parseKeyOperationStatus(this.#requireSuccess('PUT', path, response)), replyText: response.text };
+    return { ...parseRekeyOrGenerateRootStatus(this.#requireSuccess('PUT', path, response)), replyText: response.text };
   }
 
   /** Cancels the rotation and its verification, as `cancelKeyOperation` does. The old shares stay valid. */
-  cancel(nonce: string): Promise<KeyOperationStatus | undefined> {
+  cancel(nonce: string): Promise<RekeyOrGenerateRootStatus | undefined> {
     return cancelKeyOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
   }
 
@@ -92,8 +92,8 @@ export class RotationOperation {
   }
 
   /** Returns the status of the pending verification, or undefined if there is none. */
-  verification(): Promise<KeyOperationStatus | undefined> {
-    return fetchKeyOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
+  verification(): Promise<RekeyOrGenerateRootStatus | undefined> {
+    return fetchRekeyOrGenerateRootStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
   }
 
   /** Returns the server's backup of the new shares, or undefined if there is none. */

@@ -14,7 +14,7 @@ import type { RotationPlan } from './plan.ts';
 import { createRetireOldSharesStep } from './retire-old-shares.ts';
 import { createResolveRotationOutcomeStep } from './resolve-unknown-outcome.ts';
 import { createRotationSnapshotStep } from './pre-rotation-snapshot.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { createVerifyNewSharesStep } from './verify-new-shares.ts';
 
 /** Returns the steps of a rotation that issues shares, in order. */

@@ -11,9 +11,9 @@ import {
   wasLastShareEnteredLocally,
 } from './attempt-state.ts';
 import { RotationOperation, type KeyRotationKind, type RotationRequest } from './rotation-api.ts';
-import type { KeyOperationStatus } from '../quorum/key-operation-responses.ts';
-import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/started-key-operations.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import type { RekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
+import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/start-rekey-or-generate-root.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import type { StartedRotation } from './collect-shares.ts';
 import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
@@ -100,7 +100,7 @@ async function wasLastShareNeverSubmitted(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   attempt: RotationAttempt,
-  { progress, required }: KeyOperationStatus,
+  { progress, required }: RekeyOrGenerateRootStatus,
 ): Promise<boolean> {
   // With local custodians, all other shares had been counted when the last one was entered.
   if (wasLastShareEnteredLocally(attempt)) return required > 1 && progress === required - 1;

@@ -3,7 +3,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
 import type { KeyRotationKind } from './rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { withStartedRotation } from './start-and-cancel-rotation.ts';
 
 interface DrillResult {

@@ -1,5 +1,5 @@
 import { rethrowUnexpected, type QuorateError } from '../../core/errors.ts';
-import { readPath } from '../../vault/api/commands.ts';
+import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { readSnapshotArchive } from './archive.ts';
 import type { StorageEntry } from './storage-entries.ts';

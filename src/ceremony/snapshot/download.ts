@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { writeNewFileWithCallback } from '../../core/files/files.ts';
-import { endpointPath, readPath } from '../../vault/api/commands.ts';
+import { endpointPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { SEAL_UNAVAILABLE_HINT, testAutoUnsealEncryption } from '../rotation/check-seal-can-encrypt.ts';
 import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';

@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { apiCall, type ApiCall } from '../../vault/api/commands.ts';
+import { apiCall, type ApiCall } from '../../vault/api/node-vault-commands.ts';
 import { SERVER_PRODUCT_NAMES, type ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
@@ -8,7 +8,7 @@ import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts'
 import { requireSuccessStatus } from '../../vault/cluster/peer-session.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { parseShareResponse, parseKeyOperationStatus } from '../quorum/key-operation-responses.ts';
+import { parseShareResponse, parseRekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
 import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
@@ -96,7 +96,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, sh
     requireSuccessStatus(peer.name, method, path, await session.request(method, path, body, { signal }));
   const otp = generateOtp(Number(getResponseData(await send(apiCall('readRecoveryTokenAttempt')))['otp_length']));
   try {
-    const { nonce } = parseKeyOperationStatus(await send(apiCall('startRecoveryTokenAttempt'), { otp }));
+    const { nonce } = parseRekeyOrGenerateRootStatus(await send(apiCall('startRecoveryTokenAttempt'), { otp }));
     for (const { share } of shares.list) {
       const key = encodeShareAsHex(share);
       const [method, path] = apiCall('submitRecoveryTokenShare');

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { endpointPath } from '../../vault/api/commands.ts';
+import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readFileChunks } from './inspect.ts';

@@ -2,7 +2,7 @@ import { rethrowUnexpected, isQuorateError } from '../../core/errors.ts';
 import { promptForShare, type SubmittedShare, type SharePrompt } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { formatShareProgress, createWrongSharesError } from '../quorum/share-collection-options.ts';
-import { listAcceptedShares } from '../quorum/started-key-operations.ts';
+import { listAcceptedShares } from '../quorum/start-rekey-or-generate-root.ts';
 import { withSharePrompts } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
 import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';

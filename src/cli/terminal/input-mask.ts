@@ -11,13 +11,16 @@ import type { ExpectedPromptInput } from './terminal.ts';
  */
 
 /** Returns the length of the prefix of `text` that is known not to be secret. */
-type SafePrefixMeasure = (text: string) => number;
+type VisibleCharacterCounter = (text: string) => number;
 
 /** Shorter input cannot be distinguished from the start of a share. */
 const MIN_PREFIX_LENGTH = 3;
 
 /** Returns the function that measures how much of an answer is safe to show, given the expected input. */
-export function createSafePrefixMeasure(expected: ExpectedPromptInput, env: ShellVariables = {}): SafePrefixMeasure {
+export function createVisibleCharacterCounter(
+  expected: ExpectedPromptInput,
+  env: ShellVariables = {},
+): VisibleCharacterCounter {
   if (expected === 'words') return measurePlainWords;
   if ('path' in expected) return createShellPathMeasure(expected.path, env);
   const matchesExpected =
@@ -28,13 +31,13 @@ export function createSafePrefixMeasure(expected: ExpectedPromptInput, env: Shel
 }
 
 /** Replaces each character after the safe prefix with an asterisk. The length is kept, for cursor positioning. */
-export function maskInput(text: string, measureSafePrefix: SafePrefixMeasure): string {
+export function maskInput(text: string, measureSafePrefix: VisibleCharacterCounter): string {
   const visibleLength = Math.min(measureSafePrefix(text), text.length);
   return `${text.slice(0, visibleLength)}${'*'.repeat(text.length - visibleLength)}`;
 }
 
 /** Measures the prefix of a path that leads to an existing file, read literally or as a shell would. */
-function createShellPathMeasure(folder: string, env: ShellVariables): SafePrefixMeasure {
+function createShellPathMeasure(folder: string, env: ShellVariables): VisibleCharacterCounter {
   const measureLiteral = createLiteralPathMeasure(folder);
   const leadsToFile = (text: string): boolean => {
     const path = expandPath(text, env);
@@ -47,7 +50,7 @@ function createShellPathMeasure(folder: string, env: ShellVariables): SafePrefix
 }
 
 /** Measures the prefix of a literal path that leads to an existing file or folder. */
-function createLiteralPathMeasure(folder: string): SafePrefixMeasure {
+function createLiteralPathMeasure(folder: string): VisibleCharacterCounter {
   const namesByFolder = new Map<string, readonly string[]>();
   const listNames = (directory: string): readonly string[] => {
     let names = namesByFolder.get(directory);

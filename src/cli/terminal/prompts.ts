@@ -10,7 +10,7 @@ import { resolveUserEnteredPath, type ShellVariables } from './expand-path.ts';
 import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
 import {
   createSecretRecogniser,
-  createSafePrefixMeasure,
+  createVisibleCharacterCounter,
   looksLikePassword,
   checkPromptAnswerForSecret,
   maskInput,
@@ -97,7 +97,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const measureSafePrefix = createSafePrefixMeasure(expected, env);
+    const measureSafePrefix = createVisibleCharacterCounter(expected, env);
     const formatAnswer =
       final ?? (expected === 'words' ? String : (text: string) => maskInput(text, measureSafePrefix));
     let warnedText: string | undefined;

@@ -41,7 +41,7 @@ export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
   const content = INVALID_PATH_CODES.includes(code) ? detectFileContentGivenAsPath(path) : undefined;
-  if (content !== undefined) return createContentAsPathError(content);
+  if (content !== undefined) return createExpectedPathNotContentError(content);
   switch (code) {
     case 'ENOENT':
     case 'ENOTDIR':
@@ -65,7 +65,7 @@ export function toFileError(path: string, error: unknown): QuorateError {
  */
 export function assertPathIsNotFileContent(path: string): void {
   const content = detectFileContentGivenAsPath(path);
-  if (content !== undefined && !existsSync(path)) throw createContentAsPathError(content);
+  if (content !== undefined && !existsSync(path)) throw createExpectedPathNotContentError(content);
 }
 
 /**
@@ -73,7 +73,7 @@ export function assertPathIsNotFileContent(path: string): void {
  * @param content a description of the kind of content.
  * @param source the variable or option, if known.
  */
-export function createContentAsPathError(content: string, source?: string): QuorateError {
+export function createExpectedPathNotContentError(content: string, source?: string): QuorateError {
   const message =
     source === undefined
       ? `expected a file path, but got ${content} (not shown)`

@@ -41,6 +41,6 @@ export function isStdoutCapturedByShell(): boolean | undefined {
 }
 
 /** Returns a path that reaches an open folder through its descriptor. Only Linux has such paths. */
-export function getFolderDescriptorPath(descriptor: number): string | undefined {
+export function getProcFdPathOfFolder(descriptor: number): string | undefined {
   return hasProcfs() ? `/proc/self/fd/${descriptor}` : undefined;
 }

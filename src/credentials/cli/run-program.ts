@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseDurationOption } from '../../core/duration.ts';
 import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { createFileSink } from '../../core/files/secret-file-writer.ts';
-import { toShellExitStatus } from '../../core/programs/child-job.ts';
+import { toShellExitStatus } from '../../core/programs/child-process-group.ts';
 import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
 import { Secret } from '../../core/secret.ts';
 import type { CredentialProvider } from '../credential.ts';
@@ -12,7 +12,7 @@ import { JobVaultLogin } from '../login.ts';
 import { PrivateFolder } from '../private-temp-folder.ts';
 import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../run-with-credentials.ts';
-import { listFailedRevocations, type CredentialReplacementPolicy } from '../replaceable-credential.ts';
+import { listFailedRevocations, type CredentialReplacementPolicy } from '../replace-expiring-credential.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 
@@ -30,7 +30,7 @@ export interface ExecCommandOptions extends ClusterSelection {
 }
 
 /** The context that a command passes to its credential providers. */
-export interface ExecCredentialProviderContext extends CredentialProviderContext {
+export interface ExecCommandProviderContext extends CredentialProviderContext {
   /** Aborted when the run is cancelled or over. */
   readonly signal: AbortSignal;
   /** Registers a cleanup to run after all credentials are revoked. */
@@ -41,12 +41,12 @@ interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 
   readonly command: readonly string[];
   /** Provider factories, called after the login. */
   readonly providers: readonly ((
-    context: ExecCredentialProviderContext,
+    context: ExecCommandProviderContext,
   ) => CredentialProvider | Promise<CredentialProvider>)[];
   /** Environment variables that are not credentials. */
   readonly plain?: ReadonlyMap<string, string>;
   readonly receipt?: (result: CredentialRunResult) => object;
-  /** As in `ChildJobOptions`. */
+  /** As in `ChildProcessGroupOptions`. */
   readonly capture?: number;
   /** Runs after the program has exited, with its environment. */
   readonly afterExit?: (
@@ -92,7 +92,7 @@ export async function runProgram(
     cleanUps.push(() => login.close());
     let folder: Promise<PrivateFolder> | undefined;
     cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
-    const providerContext: ExecCredentialProviderContext = {
+    const providerContext: ExecCommandProviderContext = {
       login,
       folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
       idempotencyKey: options['idempotency-key'],

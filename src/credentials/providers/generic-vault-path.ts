@@ -14,7 +14,7 @@ import type { VaultTokenSession } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { revokeUnusedIssuedToken } from '../child-token.ts';
 import {
-  type JobCredential,
+  type CredentialHeldByProgram,
   computeLifetimeFromExpiry,
   NO_EXPIRY,
   type CredentialProvider,
@@ -132,7 +132,7 @@ export function createVaultPathCredentialProvider(
     context,
   );
 
-  const buildChangeCheck = (data: ResponseFields): Pick<JobCredential, 'check' | 'changesAt'> => {
+  const buildChangeCheck = (data: ResponseFields): Pick<CredentialHeldByProgram, 'check' | 'changesAt'> => {
     const isStaticRole = 'last_vault_rotation' in data;
     if (operation === 'write' || !(isStaticRole || spec.isWatched)) return {};
     const selectStableFields = (fields: ResponseFields): SelectedSecretFields =>

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import type { JobCredential } from '../credential.ts';
+import type { CredentialHeldByProgram } from '../credential.ts';
 import type { PrivateFolder } from '../private-temp-folder.ts';
 import {
   deriveEnvVariableName,
@@ -89,7 +89,9 @@ function missingField({ path, field }: SecretReference, fields: readonly string[
 /** Returns a function that turns a selection into a credential's variables and files. Each selection reuses the paths. */
 export function createSecretFieldExporter(
   folder: () => Promise<PrivateFolder>,
-): (selection: SelectedSecretFields) => Promise<Pick<JobCredential, 'delivery' | 'variables' | 'secrets' | 'install'>> {
+): (
+  selection: SelectedSecretFields,
+) => Promise<Pick<CredentialHeldByProgram, 'delivery' | 'variables' | 'secrets' | 'install'>> {
   let path: string | undefined;
   return async ({ variables, files, secrets }) => {
     if (files.size === 0) return { delivery: 'variables', variables, secrets };

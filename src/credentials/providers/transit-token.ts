@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, ClusterSession, VaultResponse } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
@@ -11,7 +11,7 @@ import {
   revokeOwnToken,
   type VaultTokenSession,
 } from '../../vault/auth/token-lifecycle.ts';
-import { revokeUnusedIssuedToken, forcedAgentTokenError } from '../child-token.ts';
+import { revokeUnusedIssuedToken, createAgentOverridesTokenError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
 import { missingCapabilityHint } from './secrets-engine-errors.ts';
@@ -55,7 +55,7 @@ export async function loadAndRenewTransitToken(
   try {
     // The program would act with all of the agent's policies.
     if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(session, options)))
-      throw forcedAgentTokenError('--transit');
+      throw createAgentOverridesTokenError('--transit');
     const sentAt = Date.now();
     const renewal = await renewOwnToken(session, ttlMs, options);
     if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };

@@ -1,5 +1,5 @@
 import type { CommandContext } from '../../cli/command-context.ts';
-import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
+import type { ExecCommandProviderContext } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { DatabaseAddress } from '../drivers/driver-interface.ts';
@@ -26,7 +26,7 @@ export async function prepareDatabaseCredentialProvider(
   context: CommandContext,
   { mount, role, onReceipt }: Pick<DatabaseCredentialSpec, 'mount' | 'role' | 'onReceipt'>,
   options: DatabaseCredentialOptions,
-): Promise<(run: ExecCredentialProviderContext) => CredentialProvider> {
+): Promise<(run: ExecCommandProviderContext) => CredentialProvider> {
   const { file, prefix = '', prove = false } = options;
   const descriptor = parseDescriptor(options);
   const mapping = await parseEnvVariableMapping(options);

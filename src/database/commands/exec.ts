@@ -4,8 +4,8 @@ import { childProgramOptions } from '../../cli/exec-options.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
-import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/replace-expiring-credential.ts';
+import { addReplacedLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -80,7 +80,7 @@ export const command = defineCommand({
       receipt({ reports: [report] }) {
         if (lastReport === undefined || report === undefined)
           throw new QuorateError('bug', 'the program finished, but no revocation result was recorded');
-        return addEarlierLeasesToReport(lastReport, report);
+        return addReplacedLeasesToReport(lastReport, report);
       },
     });
   },

@@ -3,7 +3,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
 } from '../../core/diagnostic-finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
@@ -108,7 +108,7 @@ async function checkDefiners(
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = getAccountUserName(definer);
-    const checkId = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
+    const checkId = createCheckIdForObject('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !existingAccounts.has(definer)) {

@@ -5,7 +5,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
 } from '../../core/diagnostic-finding.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { listMysqlDefiners } from '../mysql-accounts.ts';
@@ -173,7 +173,7 @@ export function reportOrphanedUsers(
 ): readonly Finding[] {
   if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((user) => {
-    const checkId = createNamedCheckId('user', user.name);
+    const checkId = createCheckIdForObject('user', user.name);
     const createdAt = new Date(user.createdAtSeconds * 1000).toISOString();
     const state = user.hasSession ? ', and has an open session' : user.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${createdAt}${state}`;

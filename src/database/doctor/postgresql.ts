@@ -4,7 +4,7 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseAddress, type DatabaseSession, createIdentifierQuoter } from '../drivers/driver-interface.ts';
@@ -61,7 +61,7 @@ async function checkOtherDatabases({ session, openOther }: DatabaseDoctorCheckCo
       if (schema === undefined) continue;
       findings.push(
         warningFinding(
-          createNamedCheckId('other-database', name),
+          createCheckIdForObject('other-database', name),
           `the role can also create tables in schema ${schema} of that database; a user that creates one cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
@@ -92,7 +92,7 @@ async function checkUnrevokableUsers({ session, pattern }: DatabaseDoctorCheckCo
       const objectCount = formatCount(Number(row['things']), 'object', 'objects');
       const dependency = row['owns'] === true ? `owns ${objectCount}` : `has privileges on ${objectCount}`;
       return errorFinding(
-        createNamedCheckId('blocked-user', name),
+        createCheckIdForObject('blocked-user', name),
         `the user cannot be revoked, because it ${dependency} in the database ${database}`,
         `In ${database}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
@@ -139,7 +139,7 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
     return warningFinding(
-      createNamedCheckId('new-tables', schema),
+      createCheckIdForObject('new-tables', schema),
       text,
       buildDefaultPrivilegesSql(owner, schema, readers),
     );
@@ -168,7 +168,7 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
     const [schema, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
     return warningFinding(
-      createNamedCheckId('new-tables', schema),
+      createCheckIdForObject('new-tables', schema),
       text,
       buildDefaultPrivilegesSql(owner, schema, quote(reader)),
     );

@@ -4,12 +4,12 @@ import {
   type Finding,
   okFinding,
   warningFinding,
-  createNamedCheckId,
+  createCheckIdForObject,
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { hasTokenExpiry } from '../../credentials/child-token.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
 import type { VaultSession } from '../vault-session.ts';
@@ -162,7 +162,7 @@ export function checkTokenLifetimes(
         ),
       ];
     }
-    const checkId = login.name === undefined ? 'login-ttl' : createNamedCheckId('login-ttl', login.name);
+    const checkId = login.name === undefined ? 'login-ttl' : createCheckIdForObject('login-ttl', login.name);
     const lifetime = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
     if (jobLengthSeconds !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLengthSeconds) {
       const text = `the token expires after ${lifetime}, revoking its credentials, but a job takes ${formatDuration(jobLengthSeconds)}`;

@@ -1,4 +1,4 @@
-import { listPath, readPath } from '../../vault/api/commands.ts';
+import { listPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { type StaleResource, findStaleAuthRoles } from '../../vault/setup/stale-resources.ts';

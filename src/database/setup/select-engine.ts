@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { type DatabaseAddress, DEFAULT_DATABASE_PORTS } from '../drivers/driver-interface.ts';
 import type { DatabaseSetupEngine } from './engine-interface.ts';

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
-import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
+import type { ExecCommandProviderContext } from '../../credentials/cli/run-program.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
 import { getRoleSetting } from '../../credentials/parse-role-option.ts';
 import type { ParsedExecOptions } from './parse-options.ts';
 
-type ProviderFactory = (run: ExecCredentialProviderContext) => CredentialProvider;
+type ProviderFactory = (run: ExecCommandProviderContext) => CredentialProvider;
 
 /**
  * Loads only the requested providers, in the order of the receipt.

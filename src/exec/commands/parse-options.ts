@@ -17,7 +17,7 @@ import {
   type EnvValueWithSecretReferences,
   stripQueryString,
 } from '../../credentials/parse-secret-references.ts';
-import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/replace-expiring-credential.ts';
 import type { DatabaseCredentialOptions } from '../../database/cli/prepare-credential-provider.ts';
 import { execOptions, type ExecOptionValues } from './options.ts';
 

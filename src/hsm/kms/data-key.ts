@@ -15,7 +15,7 @@ import type { HsmTokenClient } from './hsm-token-client.ts';
  */
 
 /** Splits `key` into one part per HSM token, `threshold` of which reconstruct it. The caller wipes the parts. */
-export async function splitDataKey(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
+export async function splitDataKeyWithShamir(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
   if (threshold === 1) return Array.from({ length: count }, () => Uint8Array.from(key));
   return splitSecret(key, count, threshold);
 }
@@ -24,7 +24,7 @@ export async function splitDataKey(key: Uint8Array, count: number, threshold: nu
  * Yields the candidate key from each subset of `threshold` parts. If all parts are intact the first candidate is
  * correct, but only decryption can confirm it. The caller wipes each candidate.
  */
-export async function* combineShareSubsetsIntoDataKeys(
+export async function* listCandidateDataKeys(
   parts: readonly Uint8Array[],
   threshold: number,
 ): AsyncGenerator<Uint8Array> {
@@ -103,7 +103,7 @@ export async function decryptWithDataKeyShares(
   envelope: SealEnvelope,
   aad: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  for await (const key of combineShareSubsetsIntoDataKeys(parts, envelope.threshold)) {
+  for await (const key of listCandidateDataKeys(parts, envelope.threshold)) {
     try {
       if (key.length !== DATA_KEY_BYTES) continue;
       const plaintext = decryptData(key, envelope, aad);

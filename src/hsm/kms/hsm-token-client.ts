@@ -2,7 +2,7 @@ import { realpathSync } from 'node:fs';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { createPinAttemptHistory, type PinAttemptHistory } from './pin-lockout-guard.ts';
 import { formatHsmTokenAndKeyName, type HsmTokenSettings } from './configuration.ts';
-import type { HsmWorkerMethodName, HsmWorkerMethods } from './thread.ts';
+import type { HsmWorkerMethodName, HsmWorkerMethods } from './hsm-worker-thread.ts';
 import { HsmTokenWorker, type HsmWorkerScript } from './hsm-token-worker.ts';
 
 /** Errors that are retried once after reinitialising the library, because the HSM token may be back or replaced. */

@@ -9,7 +9,7 @@ import type {
   HsmWorkerReply,
   HsmWorkerRequest,
   HsmWorkerStartupData,
-} from './thread.ts';
+} from './hsm-worker-thread.ts';
 
 /** The minimum timeout for the first response, which includes starting a thread and loading the library. */
 const LOAD_TIMEOUT_MS = 10_000;

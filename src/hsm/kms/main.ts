@@ -10,7 +10,7 @@ import {
 import { runPlugin } from './plugin.ts';
 
 /*
- * The entry point of quorate-kms, the KMS plugin that OpenBao 2.7 launches for a PKCS#11 seal. thread.ts runs for each
+ * The entry point of quorate-kms, the KMS plugin that OpenBao 2.7 launches for a PKCS#11 seal. hsm-worker-thread.ts runs for each
  * HSM token. A start-up failure must be logged as one line of JSON, because the server hides stack traces.
  */
 

@@ -9,7 +9,7 @@ import { formatHandshakeLine, readPluginLaunchVariables, generatePluginCertifica
 import { logPkcs11LibraryOutput, setLogDescriptor, writeToServerLog } from './log.ts';
 import { type PluginBundle, createTempFolderError } from './plugin-bundle.ts';
 import { readPin } from './pin.ts';
-import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
+import { collectGarbageWhenIdle } from './free-memory-when-idle.ts';
 import { createGrpcServer } from './grpc-server.ts';
 import type { PinSource } from './configuration.ts';
 import { formatProcessTitle } from './process-title.ts';

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import {
-  splitDataKey,
+  splitDataKeyWithShamir,
   decryptWithDataKeyShares,
   findDataKeySharesForHsmToken,
   unwrapDataKeyShare,
@@ -29,7 +29,7 @@ import {
   type HsmTokenCallSuccess,
   describeHsmTokenFailures,
   HsmTokenGroup,
-} from './hsm-token-group.ts';
+} from './call-multiple-hsms.ts';
 
 /** A configured seal, which the server calls a wrapper. */
 export class HsmSeal {
@@ -121,7 +121,7 @@ export class HsmSeal {
     const { threshold, encryptMin } = this.settings;
     const random = randomFillSync(new Uint8Array(DATA_KEY_BYTES + NONCE_BYTES));
     const [key, nonce] = [random.subarray(0, DATA_KEY_BYTES), random.slice(DATA_KEY_BYTES)];
-    const parts = await splitDataKey(key, this.#tokens.length, threshold);
+    const parts = await splitDataKeyWithShamir(key, this.#tokens.length, threshold);
     try {
       const results = await this.#group.ask<HsmEncryptedDataKeyShare & HsmKeyInSlot>(
         (token, index) =>

@@ -166,7 +166,7 @@ class LibraryHostProcess {
     this.#timeoutMs = timeoutMs;
     this.#openTimeoutMs = openTimeoutMs;
     this.#signal = signal;
-    const file = import.meta.filename.endsWith('.ts') ? 'host.ts' : 'pkcs11-host.cjs';
+    const file = import.meta.filename.endsWith('.ts') ? 'library-host-process.ts' : 'pkcs11-host.cjs';
     this.#child = fork(join(import.meta.dirname, file), [path], {
       env: Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
       execArgv: [],

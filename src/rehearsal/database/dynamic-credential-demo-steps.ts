@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readSecretFile, writeNewFile } from '../../core/files/files.ts';
-import { apiCall, writePath } from '../../vault/api/commands.ts';
+import { apiCall, writePath } from '../../vault/api/node-vault-commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { ThrowawayCluster } from '../../local-cluster/cluster.ts';

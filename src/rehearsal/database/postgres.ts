@@ -4,7 +4,7 @@ import { chown, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
-import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
+import { getProcFdPathOfFolder } from '../../core/platform/inspect-file-descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import { buildPostgresProcessTag } from '../../local-cluster/stop-running-rehearsal.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
@@ -30,7 +30,7 @@ const STOP_SIGNAL = 'SIGQUIT';
  * The path of the folder's inherited descriptor. PostgreSQL opens its files by absolute paths. If quorate runs as root,
  * PostgreSQL runs as an unprivileged user, who cannot enter the private parent folders.
  */
-const INHERITED_FOLDER = getFolderDescriptorPath(3);
+const INHERITED_FOLDER = getProcFdPathOfFolder(3);
 
 interface PostgresOptions {
   /** The folder of PostgreSQL's programs. */

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
-import { apiCall } from '../../vault/api/commands.ts';
+import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { startThrowawayCluster, type ThrowawayCluster } from '../../local-cluster/cluster.ts';

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { ChildJobExit } from '../../core/programs/child-job.ts';
+import type { ChildProcessGroupExit } from '../../core/programs/child-process-group.ts';
 import { Secret } from '../../core/secret.ts';
 import type { JobVaultLogin } from '../../credentials/login.ts';
 import { createKvSecretProvider } from '../../credentials/providers/kv.ts';
@@ -159,7 +159,7 @@ async function storeOrUndo(
  */
 function parseProgramOutput(
   name: string,
-  { status, signal }: ChildJobExit,
+  { status, signal }: ChildProcessGroupExit,
   stdout: Uint8Array,
 ): Readonly<Record<string, unknown>> {
   const hint =

@@ -5,11 +5,11 @@ import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } f
 import type { PolicyEvaluator, EffectivePermission } from './policy-evaluator.ts';
 import {
   tokenRoleAllowsPolicy,
-  listBaseEntityTokens,
+  listTokensWithOnlyIdentityPolicies,
   tokenRoleDefinesAllowedPolicies,
   listTokensIssuedByTokenRole,
 } from './tokens-issued-by-roles.ts';
-import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
+import { parseApiPathPattern, fillApiPathPattern, replacePlaceholdersWithEllipsis } from './path-patterns.ts';
 import { DenyRuleBypassSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
 import {
   mergeEscalationChains,
@@ -141,12 +141,15 @@ export class AccessPathSearch {
         this.#becomeAdmin(effect.namespace, step(`writes ${path}`));
         break;
       case 'policies':
-        this.#obtainPolicies(effect.namespace, step(`grants itself policies with ${formatPlaceholderPath(path)}`));
+        this.#obtainPolicies(
+          effect.namespace,
+          step(`grants itself policies with ${replacePlaceholdersWithEllipsis(path)}`),
+        );
         break;
       case 'writes':
         this.#write(
           buildNamespacedPolicyName(effect.namespace, effect.name),
-          step(`writes ${formatPlaceholderPath(path)}`),
+          step(`writes ${replacePlaceholdersWithEllipsis(path)}`),
         );
         break;
       case 'edits':
@@ -162,17 +165,19 @@ export class AccessPathSearch {
         for (const role of this.#model.roles.filter((one) => certRoleTrustsCa(one, effect.signs)))
           this.#logIn(
             role,
-            step(`logs in as ${role.name} with a certificate that it issues with ${formatPlaceholderPath(path)}`),
+            step(
+              `logs in as ${role.name} with a certificate that it issues with ${replacePlaceholdersWithEllipsis(path)}`,
+            ),
           );
         break;
       case 'entities':
       case 'groups':
-        this.#assumeIdentity(effect, step(`assumes another identity with ${formatPlaceholderPath(path)}`));
+        this.#assumeIdentity(effect, step(`assumes another identity with ${replacePlaceholdersWithEllipsis(path)}`));
         break;
       case 'renames':
         this.#push(
           { ...credential, isFree: true },
-          step(`changes its entity's name or metadata with ${formatPlaceholderPath(path)}`),
+          step(`changes its entity's name or metadata with ${replacePlaceholdersWithEllipsis(path)}`),
         );
         break;
       case 'children':
@@ -283,7 +288,7 @@ export class AccessPathSearch {
   #controlAuthMethod(accessor: string, trail: readonly PrivilegeEscalationStep[]): void {
     for (const role of this.#model.rolesAt(accessor)) this.#logIn(role, trail);
     for (const entity of this.#model.entitiesAt(accessor)) {
-      for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
+      for (const one of listTokensWithOnlyIdentityPolicies(entity)) this.#push(one, trail);
     }
   }
 
@@ -294,7 +299,7 @@ export class AccessPathSearch {
     if (effect.kind === 'entities') {
       for (const entity of this.#model.entities()) {
         if (entity.namespace !== effect.namespace) continue;
-        for (const one of listBaseEntityTokens(entity)) this.#push(one, trail);
+        for (const one of listTokensWithOnlyIdentityPolicies(entity)) this.#push(one, trail);
       }
       return;
     }
@@ -362,8 +367,8 @@ function escalateViaTokenRole(
       const userAccess = evaluator.allows(user.credential, create + name, WRITE_BITS);
       const creatorRule = userAccess && evaluator.allows(creator.credential, roles + name, WRITE_BITS);
       if (userAccess === undefined || creatorRule === undefined) continue;
-      const text = `writes ${formatPlaceholderPath(roles + name)}`;
-      const last = { text: `creates tokens with ${formatPlaceholderPath(create + name)}`, rule: userAccess };
+      const text = `writes ${replacePlaceholdersWithEllipsis(roles + name)}`;
+      const last = { text: `creates tokens with ${replacePlaceholdersWithEllipsis(create + name)}`, rule: userAccess };
       return [...mergeEscalationChains([...creator.trail, { text, rule: creatorRule }], user.trail), last];
     }
     return undefined;
@@ -394,7 +399,7 @@ function escalateViaNewAuthMethod(
       const creatorRule = evaluator.allows(creator.credential, mounts + mount, WRITE_BITS, true);
       const userAccess = creatorRule && findRoleWriteStep(evaluator, user.credential, `${namespace}auth/${mount}`);
       if (creatorRule === undefined || userAccess === undefined) continue;
-      const text = `enables an auth method with ${formatPlaceholderPath(mounts + mount)}`;
+      const text = `enables an auth method with ${replacePlaceholdersWithEllipsis(mounts + mount)}`;
       return [...mergeEscalationChains([...creator.trail, { text, rule: creatorRule }], user.trail), userAccess];
     }
     return undefined;
@@ -410,7 +415,8 @@ function findRoleWriteStep(
     const path = parseApiPathPattern(`${mount}/${kind}`);
     for (const name of evaluator.names(credential, path)) {
       const rule = evaluator.allows(credential, fillApiPathPattern(path, name), WRITE_BITS);
-      if (rule !== undefined) return { text: `writes ${formatPlaceholderPath(fillApiPathPattern(path, name))}`, rule };
+      if (rule !== undefined)
+        return { text: `writes ${replacePlaceholdersWithEllipsis(fillApiPathPattern(path, name))}`, rule };
     }
   }
   return undefined;

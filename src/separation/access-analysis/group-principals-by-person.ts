@@ -2,7 +2,7 @@ import type { Principal } from './principals.ts';
 import type { ShareAccessPath } from './access-path-search.ts';
 import {
   globCovers,
-  groupCompatibleIdentities,
+  groupIdentitiesThatMayBeOneClient,
   type IdentityKind,
   type IdentityWithLoginConstraints,
   NamesGroupedByPerson,
@@ -87,7 +87,7 @@ export class PrincipalsByPerson {
     readonly persons: readonly PersonWithPrincipals[];
     readonly isComplete: boolean;
   } {
-    const { sets, isComplete } = groupCompatibleIdentities(this.#logins, (subset) =>
+    const { sets, isComplete } = groupIdentitiesThatMayBeOneClient(this.#logins, (subset) =>
       isSufficient(listAccesses(subset)),
     );
     const numbers = new Map(this.#logins.map(({ part }, number) => [part, number]));

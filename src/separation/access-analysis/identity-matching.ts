@@ -216,7 +216,7 @@ interface CompatibleIdentitySets<T> {
  * Groups principals into all maximal sets whose constraints one identity could satisfy. Sets that are not `isSufficient` are
  * pruned.
  */
-export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints>(
+export function groupIdentitiesThatMayBeOneClient<T extends IdentityWithLoginConstraints>(
   all: readonly T[],
   isSufficient: (members: readonly T[]) => boolean,
 ): CompatibleIdentitySets<T> {

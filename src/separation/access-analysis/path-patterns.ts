@@ -1,4 +1,4 @@
-import { hasSegmentWildcard, matchesSegmentRule } from '../policy/acl.ts';
+import { hasSegmentWildcard, pathSegmentsMatchRule } from '../policy/acl.ts';
 
 /** A name that no resource has. If a rule allows it, the rule allows every name that no other rule matches. */
 export const ANY_NAME_PLACEHOLDER = 'quorate-any-name';
@@ -44,7 +44,7 @@ export function parsePolicyRulePath(path: string): PolicyRulePath {
 }
 
 export function ruleCoversPath(rule: PolicyRulePath, path: string): boolean {
-  if (rule.wild) return matchesSegmentRule(rule, path.split('/'));
+  if (rule.wild) return pathSegmentsMatchRule(rule, path.split('/'));
   const text = rule.parts.join('/');
   return rule.isPrefix ? path.startsWith(text) : path === text;
 }
@@ -117,6 +117,6 @@ export function listResourceNamesMatchedByRules(
 }
 
 /** Replaces the placeholder names in a path with an ellipsis, for display. */
-export function formatPlaceholderPath(path: string): string {
+export function replacePlaceholdersWithEllipsis(path: string): string {
   return path.replaceAll(new RegExp(`(?:\\w\\.|${UNMATCHED_MARKER})?${ANY_NAME_PLACEHOLDER}`, 'gu'), '…');
 }

@@ -3,7 +3,7 @@ import { CAPABILITY_BITS } from '../policy/parse.ts';
 import {
   renderRuleTemplate,
   renderTemplatedRuleWithWildcards,
-  renderRuleForAnyEntityValues,
+  replaceIdentityTemplatesWithWildcards,
   isTemplatedPath,
 } from '../policy/template.ts';
 import { type TokensIssuedByRole, listTokensIssuedByRole } from './tokens-issued-by-roles.ts';
@@ -51,7 +51,7 @@ export function renderPolicyRules(
   { entity, isFree }: SimulatedVaultToken,
 ): readonly (NamespacedPolicyRule | undefined)[] {
   return rules.map((rule) => {
-    const rendered = isFree === true ? renderRuleForAnyEntityValues(rule) : rule;
+    const rendered = isFree === true ? replaceIdentityTemplatesWithWildcards(rule) : rule;
     return rendered === undefined ? undefined : renderRuleTemplate(rendered, entity?.template, allow);
   });
 }

@@ -11,7 +11,7 @@ const MAX_REEVALUATED_PRINCIPALS = 20_000;
  * single change resolves a breach, the first candidate is labelled as only a start.
  * @param onProbe called for the capability queries on policies that a recommended fix changes.
  */
-export function simulateBreachFixes(
+export function simulateRecommendedPolicyFixes(
   proof: ShareSeparationProof,
   topology: WalletTopology,
   exports: readonly ClusterPolicyExport[],

@@ -139,7 +139,8 @@ export function listEntityLoginTokens(
       .rolesAt(accessor)
       .some((role) => equalsIgnoringCase(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listBaseEntityTokens(resolved)) tokens.set(relevance.searchKey(credential), credential);
+      for (const credential of listTokensWithOnlyIdentityPolicies(resolved))
+        tokens.set(relevance.searchKey(credential), credential);
   }
   return [...tokens.values()];
 }
@@ -148,7 +149,7 @@ export function listEntityLoginTokens(
 const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
 
 /** Returns the entity's token with only its identity policies and `default`; none if the entity is disabled. */
-export function listBaseEntityTokens(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
+export function listTokensWithOnlyIdentityPolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
   if (entity.entity.disabled) return [];
   const { namespace, policies } = entity;
   return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { listPath, readPath, writePath } from '../../vault/api/commands.ts';
+import { listPath, readPath, writePath } from '../../vault/api/node-vault-commands.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
 import {

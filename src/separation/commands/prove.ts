@@ -130,17 +130,19 @@ async function runProof(
   exports: readonly LoadedClusterPolicyExport[],
   crossCheckMode: 'must' | 'may' | 'no',
 ): Promise<{ readonly proof: ShareSeparationProof; readonly comparison?: CapabilityComparison }> {
-  const [{ proveShareSeparation }, { simulateBreachFixes }] = await Promise.all([
+  const [{ proveShareSeparation }, { simulateRecommendedPolicyFixes }] = await Promise.all([
     import('../access-analysis/check-share-separation.ts'),
     import('../access-analysis/simulate-fixes.ts'),
   ]);
   const clusterExports = exports.map((one) => one.export);
   if (crossCheckMode === 'no')
-    return { proof: simulateBreachFixes(proveShareSeparation(topology, clusterExports), topology, clusterExports) };
-  const { collectCrossCheckQueries } = await import('../compare-capabilities-with-server.ts');
-  const queries = collectCrossCheckQueries(topology);
+    return {
+      proof: simulateRecommendedPolicyFixes(proveShareSeparation(topology, clusterExports), topology, clusterExports),
+    };
+  const { collectCapabilityQueriesForServer } = await import('../compare-capabilities-with-server.ts');
+  const queries = collectCapabilityQueriesForServer(topology);
   const options = { onProbe: queries.take };
-  const proof = simulateBreachFixes(
+  const proof = simulateRecommendedPolicyFixes(
     proveShareSeparation(topology, clusterExports, options),
     topology,
     clusterExports,

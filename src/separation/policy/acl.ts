@@ -89,7 +89,7 @@ export class Acl {
     const parts = path.split('/');
     let best: Candidate | undefined = prefix;
     for (const rule of this.#segments) {
-      if (matchesSegmentRule(rule, parts) && (best === undefined || comparePrecedence(rule, best) > 0)) best = rule;
+      if (pathSegmentsMatchRule(rule, parts) && (best === undefined || comparePrecedence(rule, best) > 0)) best = rule;
     }
     return best?.permissions;
   }
@@ -150,7 +150,7 @@ function createSegmentRule(path: string, permissions: Permissions): SegmentRule 
 }
 
 /** Reports whether a path, split into segments, matches the rule. */
-export function matchesSegmentRule(
+export function pathSegmentsMatchRule(
   { parts, isPrefix }: Pick<SegmentRule, 'parts' | 'isPrefix'>,
   path: readonly string[],
 ): boolean {

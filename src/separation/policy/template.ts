@@ -96,7 +96,7 @@ const ENTITY_SEGMENT_PATTERN = new RegExp(`(?<=^|/)${ENTITY_VALUE_PATTERN.source
  * Renders a rule for a holder who can choose their entity's name and metadata: these become `+`, or a prefix match if
  * they are part of a segment. Returns undefined for such a `deny` rule, which the holder can evade.
  */
-export function renderRuleForAnyEntityValues(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
+export function replaceIdentityTemplatesWithWildcards(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
   if (!ENTITY_VALUE_PATTERN.test(rule.path)) return rule;
   if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
   const path = rule.path.replace(ENTITY_SEGMENT_PATTERN, '+');

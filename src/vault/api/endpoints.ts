@@ -50,7 +50,7 @@ export const NODE_VAULT_ENDPOINTS = {
 } as const satisfies Table;
 
 /** The commands that quorate adds to node-vault. */
-export const CUSTOM_ENDPOINTS = {
+export const ENDPOINTS_ADDED_TO_NODE_VAULT = {
   // node-vault has these with PUT; quorate sends POST.
   initialiseServer: ['POST', '/sys/init'],
   sealServer: ['POST', '/sys/seal'],

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import type { VaultRequestOptions, PeerSession } from '../cluster/peer.ts';
 import { getResponseData } from '../responses/parse.ts';
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 
 /** Generous enough for a busy server, because a record without HMACs can never be matched to the logs. */
 export const AUDIT_HASH_TIMEOUT_MS = 10_000;

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { AuthMethodSettings } from '../../config/auth-methods.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
-import { writePath } from '../api/commands.ts';
+import { writePath } from '../api/node-vault-commands.ts';
 import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';

@@ -1,4 +1,4 @@
-import { apiCall, endpointPath } from '../api/commands.ts';
+import { apiCall, endpointPath } from '../api/node-vault-commands.ts';
 import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
 import type { Peer, PeerSession } from '../cluster/peer.ts';
 import { tryRevokeOwnToken } from './token-lifecycle.ts';

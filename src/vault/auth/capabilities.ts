@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 import type { PolicyRule } from '../setup/resource.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import { getResponseData } from '../responses/parse.ts';

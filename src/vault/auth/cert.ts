@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { AuthMethodSettings } from '../../config/auth-methods.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readCertificates } from '../../core/certificates.ts';
-import { writePath } from '../api/commands.ts';
+import { writePath } from '../api/node-vault-commands.ts';
 import type { Peer, VaultResponse } from '../cluster/peer.ts';
 import type { AuthMethodHandler } from './auth-method.ts';
 import { sendLoginRequest, type LoginFailureExplainer } from './login-request.ts';

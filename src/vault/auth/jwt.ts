@@ -2,7 +2,7 @@ import type { AuthMethodSettings } from '../../config/auth-methods.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readSecretFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
-import { writePath } from '../api/commands.ts';
+import { writePath } from '../api/node-vault-commands.ts';
 import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';
 import { type LoginResult, sendLoginRequest } from './login-request.ts';

@@ -1,4 +1,4 @@
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 import { isInvalidTokenResponse } from '../responses/errors.ts';
 import type { VaultRequestOptions, HttpMethod, VaultResponse, PeerSession } from '../cluster/peer.ts';
 import { createVaultRequestHelpers } from '../cluster/peer-session.ts';

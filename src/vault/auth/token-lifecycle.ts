@@ -1,5 +1,5 @@
 import { rethrowUnlessQuorateError } from '../../core/errors.ts';
-import { apiCall, endpointPath } from '../api/commands.ts';
+import { apiCall, endpointPath } from '../api/node-vault-commands.ts';
 import type { VaultRequestOptions, ClusterSession, VaultResponse, PeerSession } from '../cluster/peer.ts';
 import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
 import { type ResponseFields, getResponseSection, getResponseData } from '../responses/parse.ts';

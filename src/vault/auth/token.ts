@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path';
-import { readPath } from '../api/commands.ts';
+import { readPath } from '../api/node-vault-commands.ts';
 import { readVaultPathVariable, readVaultVariable } from '../cluster/environment-variables.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';

@@ -1,4 +1,4 @@
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 import { isLegacyKeyShareEndpoint, type ProductSpecificEndpointName } from '../cluster/server-product.ts';
 import type { Peer } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';

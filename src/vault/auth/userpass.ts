@@ -1,7 +1,7 @@
 import type { AuthMethodSettings } from '../../config/auth-methods.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
-import { writePath } from '../api/commands.ts';
+import { writePath } from '../api/node-vault-commands.ts';
 import type { AuthMethodHandler } from './auth-method.ts';
 import { sendLoginRequest } from './login-request.ts';
 import type { Secret } from '../../core/secret.ts';

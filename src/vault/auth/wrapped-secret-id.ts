@@ -1,5 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { apiCall, endpointPath } from '../api/commands.ts';
+import { apiCall, endpointPath } from '../api/node-vault-commands.ts';
 import { ResponseFieldReader } from '../responses/field-reader.ts';
 import { findNoActiveNodeError } from './login-request.ts';
 import type { VaultRequestOptions, Peer, VaultResponse } from '../cluster/peer.ts';

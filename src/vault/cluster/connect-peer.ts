@@ -1,4 +1,4 @@
-import { apiCall, type ApiCall, endpointPath } from '../api/commands.ts';
+import { apiCall, type ApiCall, endpointPath } from '../api/node-vault-commands.ts';
 import { type VaultRequest, type VaultResponseWithTiming, VaultClient } from '../http/client.ts';
 import { resolveEndpointPath, identifyServer, type ServerInfo } from './server-product.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';

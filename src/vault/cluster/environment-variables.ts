@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseServerAddress } from '../http/address.ts';
 import { getVaultEnvVariableName } from './detect-vault-or-bao-cli.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { createContentAsPathError } from '../../core/files/file-errors.ts';
+import { createExpectedPathNotContentError } from '../../core/files/file-errors.ts';
 import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
 import { MAX_TIMER_MS } from '../../core/timer.ts';
 import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
@@ -42,7 +42,7 @@ export function readVaultPathVariable(env: Environment, name: string): string | 
   const value = readVaultVariable(env, name);
   const content = value === undefined ? undefined : detectFileContentGivenAsPath(value);
   if (value === undefined || content === undefined || existsSync(value)) return value;
-  throw createContentAsPathError(content, getEffectiveVariableName(env, name));
+  throw createExpectedPathNotContentError(content, getEffectiveVariableName(env, name));
 }
 
 /** Returns the name of the variable, BAO_ or VAULT_, that takes effect. */

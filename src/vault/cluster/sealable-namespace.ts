@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { apiCall, endpointPath } from '../api/commands.ts';
+import { apiCall, endpointPath } from '../api/node-vault-commands.ts';
 import { toUnsealError } from './connect-peer.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { ResponseFieldReader } from '../responses/field-reader.ts';

@@ -52,7 +52,7 @@ const FIRST_RETRY_DELAY_MS = 50;
 /**
  * Sends requests to one peer through node-vault 0.12.0, which is used only to compose them. Its handling of sockets,
  * redirects, environment variables, tokens, logging, schemas and statuses is disabled here, and the contract tests
- * cover each point. Only this file and api/commands.ts import node-vault.
+ * cover each point. Only this file and api/node-vault-commands.ts import node-vault.
  */
 export class VaultClient {
   readonly transport: HttpTransport;
@@ -66,7 +66,7 @@ export class VaultClient {
     const { origin, base } = this.transport.address;
     const options = {
       'endpoint': `${origin}${base}`,
-      // Commands are resolved in api/commands.ts, before the session selects a peer.
+      // Commands are resolved in api/node-vault-commands.ts, before the session selects a peer.
       'commands': {},
       'debug': () => undefined,
       // node-vault's validator would traverse bodies and retain invalid values. quorate validates responses itself.

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 import { isRecord } from '../responses/field-reader.ts';
 import type { VaultRequestOptions } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';

@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { apiCall } from '../api/commands.ts';
+import { apiCall } from '../api/node-vault-commands.ts';
 import { parseServerAddress } from '../http/address.ts';
 import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
 import { getResponseData } from '../responses/parse.ts';

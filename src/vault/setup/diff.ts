@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { diffLines, fieldMatchesReadBack, valueMatchesReadBack } from '../../core/documents/diff.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readPath } from '../api/commands.ts';
+import { readPath } from '../api/node-vault-commands.ts';
 import { toResponseError } from '../responses/errors.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import type { VaultResource } from './resource.ts';

@@ -1,5 +1,5 @@
 import { mapConcurrent } from '../../core/map-concurrent.ts';
-import { readPath } from '../api/commands.ts';
+import { readPath } from '../api/node-vault-commands.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import type { ResponseFields } from '../responses/parse.ts';
 import { type RoleBasedAuthMethod, ROLE_PATH_BY_AUTH_METHOD } from './auth-roles.ts';

@@ -10,7 +10,7 @@ import { sha256OfText } from '../shares/envelope.ts';
 import type { BackupReport, ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { publishBackupReport } from '../shares/confirm-and-retire-epochs.ts';
+import { publishBackupReport } from '../shares/confirm-new-and-retire-old-shares.ts';
 import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {
   listEncryptedBackupFiles,

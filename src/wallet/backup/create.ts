@@ -9,7 +9,7 @@ import type { ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { withDecryptedShare } from '../shares/stored-share.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { signNodeStatement } from '../shares/signed-node-statement.ts';
+import { signNodeStatement } from '../shares/sign-and-parse-status-statement.ts';
 import {
   BACKUP_FORMAT,
   type BackupManifest,

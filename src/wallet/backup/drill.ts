@@ -5,7 +5,7 @@ import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { ignoreMissingFile, readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
-import { statementHashSchema } from '../shares/signed-node-statement.ts';
+import { statementHashSchema } from '../shares/sign-and-parse-status-statement.ts';
 import { normaliseTextFile, type BackupManifestCustodian, type SignedBackupManifest } from './manifest.ts';
 
 /** A drill is a custodian's signed confirmation that they decrypted their piece, and that it matched the manifest. */

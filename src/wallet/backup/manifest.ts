@@ -8,12 +8,12 @@ import { sha256OfText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '..
 import {
   type ShareEpochState,
   isSignedByNode,
-  publishedEpochStatementSchema,
+  publishedShareStatusStatementSchema,
   computeWalletState,
   type Wallet,
 } from '../shares/share-version-state.ts';
 import { findCommittedShareHeader } from '../shares/stored-share.ts';
-import { statementHashSchema } from '../shares/signed-node-statement.ts';
+import { statementHashSchema } from '../shares/sign-and-parse-status-statement.ts';
 
 export const BACKUP_FORMAT = 'quorate-backup/1';
 export const BACKUP_MANIFEST_FILE = 'manifest.json';
@@ -47,7 +47,7 @@ const manifestSchema = v.strictObject({
   /** Hash of the threshold and custodians, as used in backup reports. */
   madeFor: statementHashSchema,
   /** The epoch's staged statements and commit record, in case every KV store is lost. */
-  statements: v.array(publishedEpochStatementSchema),
+  statements: v.array(publishedShareStatusStatementSchema),
 });
 
 export type BackupManifest = v.InferOutput<typeof manifestSchema>;

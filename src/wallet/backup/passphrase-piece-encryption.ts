@@ -4,7 +4,7 @@ import { Secret } from '../../core/secret.ts';
 import type { Wallet } from '../shares/share-version-state.ts';
 import { createDecryptorFromPem, hpkeEncrypt } from '../shares/hpke.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { isStatementSignedWithKey, signNodeStatement } from '../shares/signed-node-statement.ts';
+import { isStatementSignedWithKey, signNodeStatement } from '../shares/sign-and-parse-status-statement.ts';
 import type { SignedBackupManifest } from './manifest.ts';
 
 /** Transport of a backup piece from a remote custodian to the restoring node: HPKE, with a new key per invitation. */
@@ -12,7 +12,7 @@ import type { SignedBackupManifest } from './manifest.ts';
 const FORMAT = 'quorate-restore-request/1';
 const INFO = new TextEncoder().encode(FORMAT);
 
-export interface PassphrasePieceRequest {
+export interface PassphrasePieceDecryptionRequest {
   readonly nonce: string;
   readonly recipient: string;
   readonly signature: string;
@@ -31,7 +31,10 @@ interface EncryptedPiece {
 export async function createPassphrasePieceReceiver(
   node: MpcNode,
   backup: SignedBackupManifest,
-): Promise<{ readonly request: PassphrasePieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
+): Promise<{
+  readonly request: PassphrasePieceDecryptionRequest;
+  readonly open: (piece: EncryptedPiece) => Promise<Secret>;
+}> {
   const decryptor = createDecryptorFromPem(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
@@ -61,7 +64,7 @@ export async function createPassphrasePieceReceiver(
 export function verifyPassphrasePieceRequest(
   wallet: Wallet,
   backup: SignedBackupManifest,
-  request: PassphrasePieceRequest,
+  request: PassphrasePieceDecryptionRequest,
 ): void {
   const { node } = backup.manifest.header;
   const signed = { node, text: serialiseRequest(request, backup), signature: request.signature };
@@ -76,7 +79,7 @@ export function verifyPassphrasePieceRequest(
 }
 
 export async function encryptPassphrasePiece(
-  { nonce, recipient }: PassphrasePieceRequest,
+  { nonce, recipient }: PassphrasePieceDecryptionRequest,
   piece: Secret,
 ): Promise<EncryptedPiece> {
   const { enc, ciphertext } = await piece.expose((bytes) =>
@@ -86,7 +89,7 @@ export async function encryptPassphrasePiece(
 }
 
 function serialiseRequest(
-  { nonce, recipient }: Omit<PassphrasePieceRequest, 'signature'>,
+  { nonce, recipient }: Omit<PassphrasePieceDecryptionRequest, 'signature'>,
   { hash }: SignedBackupManifest,
 ): string {
   return JSON.stringify({ nonce, recipient, manifest: hash });

@@ -7,9 +7,9 @@ import {
 } from '../shares/envelope.ts';
 import { type ShareEpochState, computeWalletState, type Wallet } from '../shares/share-version-state.ts';
 import {
-  readCommittedEpoch,
+  readCommittedShareEpoch,
   shareRefreshConflictError,
-  saveCommittedEpoch,
+  saveCommittedShareEpoch,
   requireNodeState,
 } from '../shares/node-state.ts';
 import {
@@ -21,7 +21,7 @@ import {
 } from '../shares/stored-share.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { buildShareForRollback, stageShare } from '../shares/stage-new-share.ts';
-import { signNodeStatement } from '../shares/signed-node-statement.ts';
+import { signNodeStatement } from '../shares/sign-and-parse-status-statement.ts';
 import {
   invalidBackupError,
   type BackupManifest,
@@ -106,7 +106,7 @@ export function restoreShare(
     assertShareMatchesHeaderHash(salted, header);
     await verifyShareCommitment(header, stripShareSalt(salted));
     await node.store.publish(statements);
-    const { current } = await readCommittedEpoch(wallet, node);
+    const { current } = await readCommittedShareEpoch(wallet, node);
     if (findCommittedShareHeader(wallet, current, node.name)?.hash !== header.hash) {
       throw shareRefreshConflictError(
         wallet,
@@ -122,7 +122,7 @@ export function restoreShare(
       );
       await readVerifiedShareHeader(wallet, node, current);
     }
-    await saveCommittedEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(wallet, node, current);
     await reportShareLostOrRestored(wallet, node, current, true);
     await publishShareAcknowledgement(wallet, node, current);
   });

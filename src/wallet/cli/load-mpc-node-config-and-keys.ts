@@ -14,7 +14,7 @@ import {
   resolveNodeName,
   nodeOptions,
   type MpcNodeOptionValues,
-  openNodeKeys,
+  loadMpcNodePrivateKeys,
   type OpenedNodeKeys,
   connectToNodeKvStore,
   getShareLocation,
@@ -26,7 +26,7 @@ export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
 
 /**
  * Opens this machine's node of the wallet, with its verifier and backup folders, until the command exits.
- * @throws QuorateError as `openNodeKeys` and `connectToNodeKvStore`.
+ * @throws QuorateError as `loadMpcNodePrivateKeys` and `connectToNodeKvStore`.
  */
 export async function loadMpcNodeAndLogIn(
   context: CommandContext,
@@ -45,7 +45,7 @@ export async function loadMpcNodeWithDeferredLogin(
   options: { readonly reading?: boolean } = {},
 ): Promise<() => Promise<MpcNode>> {
   getShareLocation(loadedWallet, resolveNodeName(context, values.node));
-  const keys = await openNodeKeys(context, loadedWallet, values, options);
+  const keys = await loadMpcNodePrivateKeys(context, loadedWallet, values, options);
   context.atEnd(keys.close);
   return () => connectNode(context, loadedWallet, values, keys);
 }

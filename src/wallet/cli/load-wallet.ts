@@ -11,7 +11,7 @@ import { logInToCluster } from '../../cli/log-in.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { Wallet } from '../shares/share-version-state.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { createMissingKeySigner } from '../shares/signing.ts';
+import { createAlwaysFailingSigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 
 /** A wallet, with the settings needed to reach its nodes' KV stores. */
@@ -170,7 +170,7 @@ export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
  * @throws QuorateError `usage` without a node name; `file-missing`, `hsm-key-missing` or `key-unusable` if the node
  * lacks the pinned signing key.
  */
-export async function openNodeKeys(
+export async function loadMpcNodePrivateKeys(
   context: CommandContext,
   loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
@@ -197,7 +197,7 @@ export async function openNodeKeys(
   if (signerError === undefined) return opened;
   const isOtherNode = [...loadedWallet.wallet.nodes.values()].includes(key);
   if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw signerError;
-  return { ...opened, keys: { ...keys, signer: createMissingKeySigner(signerError) } };
+  return { ...opened, keys: { ...keys, signer: createAlwaysFailingSigner(signerError) } };
 }
 
 function withLostTokenHint(error: unknown): never {

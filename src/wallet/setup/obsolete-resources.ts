@@ -1,6 +1,6 @@
 import type { Config, WalletConfig } from '../../config/config.ts';
 import { mapConcurrent } from '../../core/map-concurrent.ts';
-import { listPath, readPath } from '../../vault/api/commands.ts';
+import { listPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import {

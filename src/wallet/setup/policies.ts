@@ -1,6 +1,6 @@
-import { endpointPath } from '../../vault/api/commands.ts';
+import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
-import { getEncryptedSharesKvPath, getSignedStatementsKvPath } from '../shares/kv-store.ts';
+import { getEncryptedSharesKvPath, getShareStatusStatementsKvPath } from '../shares/kv-store.ts';
 
 export const getAclPolicyPath = (name: string): string => endpointPath('writeAclPolicy', { name });
 
@@ -16,13 +16,13 @@ export const getOperatorPolicyName = (wallet: string, node: string): string =>
 const readWrite = (mount: string, path: string): PolicyRule => [`${mount}/data/${path}`, 'create', 'read', 'update'];
 
 export function renderOperatorPolicy(mount: string, wallet: string): string {
-  return renderPolicyHcl([readWrite(mount, getSignedStatementsKvPath(mount, wallet).path)]);
+  return renderPolicyHcl([readWrite(mount, getShareStatusStatementsKvPath(mount, wallet).path)]);
 }
 
 /** Renders the node policy of versions that did not store shares in parts. Servers still hold this exact text. */
 export function renderLegacyNodePolicy(mount: string, wallet: string): string {
   return renderPolicyHcl(
-    [getEncryptedSharesKvPath(mount, wallet), getSignedStatementsKvPath(mount, wallet)].map(({ path }) =>
+    [getEncryptedSharesKvPath(mount, wallet), getShareStatusStatementsKvPath(mount, wallet)].map(({ path }) =>
       readWrite(mount, path),
     ),
   );

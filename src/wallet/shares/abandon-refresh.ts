@@ -1,7 +1,7 @@
 import { isVerifiableScheme } from './feldman-commitment.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
-  EPOCH_ABANDONED_STATEMENT_FORMAT,
+  REFRESH_ABANDONED_STATEMENT_FORMAT,
   serialiseCommonShareFields,
   type ShareEpochState,
   hasRefreshFailed,
@@ -10,10 +10,10 @@ import {
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
-  getLastSignedEpoch,
-  publishSignedStatement,
+  getLastSignedShareEpoch,
+  publishShareStatusStatement,
   readNodeWalletState,
-  saveCommittedEpoch,
+  saveCommittedShareEpoch,
   requireNodeState,
 } from './node-state.ts';
 import {
@@ -24,7 +24,7 @@ import {
   reportShareLostOrRestored,
 } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
-import { serialiseNodeStatement } from './signed-node-statement.ts';
+import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 
 /**
  * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node
@@ -49,7 +49,7 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
         `this MPC node can only continue without its lost key share once ${condition}`,
       );
     }
-    await saveCommittedEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(wallet, node, current);
     await reportShareLostOrRestored(wallet, node, current, false);
     await publishShareAcknowledgement(wallet, node, current);
     return 'share';
@@ -69,7 +69,7 @@ export async function abandonShareRefresh(
   epoch: number,
 ): Promise<void> {
   const state = await requireNodeState(node);
-  const signed = getLastSignedEpoch(state);
+  const signed = getLastSignedShareEpoch(state);
   if (epoch <= state.committed || epoch === signed || walletState.epochs.get(epoch)?.votes.has(node.name) === true) {
     throw shareRefreshConflictError(
       wallet,
@@ -78,7 +78,7 @@ export async function abandonShareRefresh(
     );
   }
   if (signed > epoch) throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
-  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
+  const pendingEpoch = findSignedButUncommittedShareEpoch(node.name, state, walletState);
   if (pendingEpoch !== undefined)
     throw shareRefreshConflictError(
       wallet,
@@ -89,10 +89,10 @@ export async function abandonShareRefresh(
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
   }
-  await publishSignedStatement(
+  await publishShareStatusStatement(
     node,
     'abandoned',
-    serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch }),
+    serialiseNodeStatement(REFRESH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch }),
   );
   await destroyShareVersion(node, epoch);
 }
@@ -105,7 +105,7 @@ export function isRefreshBlockedForNode(epochState: ShareEpochState, node: strin
 /**
  * Destroys this node's shares of epochs that can never be committed, and abandons epochs that cannot be completed. An
  * epoch that this node has signed is kept until the wallet is past it, because the node that abandoned it might also
- * have signed it. Only `retireEarlierEpochs` destroys committed epochs.
+ * have signed it. Only `retireOldShares` destroys committed epochs.
  * @returns the epoch that this call abandoned, if any. Each call abandons at most one.
  */
 export async function discardFailedShareRefreshes(
@@ -116,8 +116,8 @@ export async function discardFailedShareRefreshes(
 ): Promise<number | undefined> {
   const current = walletState.epochs.get(walletState.committed);
   const previous = current?.previous ?? 0;
-  const signed = getLastSignedEpoch(state);
-  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
+  const signed = getLastSignedShareEpoch(state);
+  const pendingEpoch = findSignedButUncommittedShareEpoch(node.name, state, walletState);
   for (const epoch of await listStoredShareVersions(node)) {
     if (epoch === walletState.committed || epoch <= previous) continue;
     const epochState = walletState.epochs.get(epoch);
@@ -145,7 +145,7 @@ export async function discardFailedShareRefreshes(
 /** Reports whether the node has staged the share of this run again, under a later epoch. */
 function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
-  if (header === undefined || !identifiesMpcRun(header)) return false;
+  if (header === undefined || !hasMpcProtocolRunId(header)) return false;
   return [...epochs.values()].some((later) => {
     const laterHeader = later.staged.get(node)?.header;
     return (
@@ -158,12 +158,12 @@ function isRestagedLater({ epoch, staged }: ShareEpochState, node: string, { epo
 }
 
 /** Reports whether a header identifies its MPC protocol run. If not, the shares of two runs are indistinguishable. */
-export function identifiesMpcRun({ run, from, scheme }: ShareHeader): boolean {
+export function hasMpcProtocolRunId({ run, from, scheme }: ShareHeader): boolean {
   return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 
 /** Returns the epoch whose commit record this node has signed, if that epoch can still be committed. */
-export function findPendingSignedEpoch(
+export function findSignedButUncommittedShareEpoch(
   node: string,
   { committed, decided }: MpcNodeLocalState,
   walletState: WalletState,

@@ -9,7 +9,7 @@ import {
   type SignedNodeStatement,
   signedNodeStatementSchema,
   serialiseNodeStatement,
-} from './signed-node-statement.ts';
+} from './sign-and-parse-status-statement.ts';
 
 /*
  * Integrated storage limits an entry to 1 MiB, so the ciphertext of a large share is stored in entries of its own. The

@@ -10,7 +10,7 @@ import {
   parseSignedNodeStatement,
   type SignedNodeStatement,
   serialiseNodeStatement,
-} from './signed-node-statement.ts';
+} from './sign-and-parse-status-statement.ts';
 
 /** A secret sharing scheme's name. Schemes that quorate cannot verify are left to a verifier program. */
 export const sharingSchemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));

@@ -5,7 +5,7 @@ import type { OutOfProcessPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts
 import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
 import type { MpcNodeKeys } from './mpc-node-types.ts';
 import { formatRawPublicKey } from './public-key.ts';
-import { createMissingKeySigner, type NodeSigner } from './signing.ts';
+import { createAlwaysFailingSigner, type NodeSigner } from './signing.ts';
 
 /** A logged-in session with the node's HSM token. Creating and destroying keys needs a read-write session. */
 type TokenSession = Pick<
@@ -81,7 +81,7 @@ export async function openHsmNodeKeys(session: TokenSession, wallet: string): Pr
 async function openHsmSigner(session: TokenSession): Promise<NodeSigner> {
   const keyPair = await findKeyPair(session, SIGNING_KEY_LABEL, 'sign');
   if (keyPair === undefined) {
-    return createMissingKeySigner(
+    return createAlwaysFailingSigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
           'On a new MPC node, run quorate shares enroll --token. If the signing key is lost, create a new one with that command. ' +

@@ -5,15 +5,15 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
 import { type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
-  type EpochStatementType,
-  type PublishedEpochStatement,
-  publishedEpochStatementSchema,
+  type ShareStatusStatementType,
+  type PublishedShareStatusStatement,
+  publishedShareStatusStatementSchema,
   type Wallet,
 } from './share-version-state.ts';
-import { addSignedStatements } from './merge-signed-statements.ts';
+import { addShareStatusStatements } from './merge-share-status-statements.ts';
 import { LargeShareStore, type StoredShareEnvelope, storedShareEnvelopeSchema } from './chunked-share-storage.ts';
 import type { NodeShareStore } from './mpc-node-types.ts';
-import { parseSignedNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
+import { parseSignedNodeStatement, type SignedNodeStatement } from './sign-and-parse-status-statement.ts';
 
 /** Size limit of the list for inline envelopes. It leaves room for the items of envelopes that are stored in parts. */
 const MAX_INLINE_CHARACTERS = 768 << 10;
@@ -24,10 +24,10 @@ const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
  * Versions up to 47e7b612 reject a list with an unknown kind, but ignore a statement that they cannot verify. So that
  * nodes that are not yet upgraded still boot, newer kinds are stored as `retired`, with the kind prefixed to the text.
  */
-const PREFIXED_KINDS: readonly EpochStatementType[] = ['confirmed', 'backed-up', 'readable'];
+const PREFIXED_KINDS: readonly ShareStatusStatementType[] = ['confirmed', 'backed-up', 'readable'];
 
 const envelopesSchema = v.strictObject({ envelopes: v.array(storedShareEnvelopeSchema) });
-const listSchema = v.array(v.pipe(publishedEpochStatementSchema, v.transform(fromStored)));
+const listSchema = v.array(v.pipe(publishedShareStatusStatementSchema, v.transform(fromStored)));
 /**
  * Stored as one JSON string, as servers limit the strings per request (1000 in OpenBao 2.7.2). An array is also read.
  */
@@ -41,7 +41,7 @@ export function getEncryptedSharesKvPath(mount: string, wallet: string): KvV2Loc
 }
 
 /** Returns the location of the signed statements of all of a wallet's nodes. The node and the operator write there. */
-export function getSignedStatementsKvPath(mount: string, wallet: string): KvV2Location {
+export function getShareStatusStatementsKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/statements` };
 }
 
@@ -53,10 +53,10 @@ export function createKvShareStore(
   signal?: AbortSignal,
 ): NodeShareStore {
   const envelopesLocation = getEncryptedSharesKvPath(mount, wallet.name);
-  const statementsLocation = getSignedStatementsKvPath(mount, wallet.name);
+  const statementsLocation = getShareStatusStatementsKvPath(mount, wallet.name);
   const cache = getStatementCache(wallet);
   /** The last result, cached because most reads return unchanged data. */
-  let lastRead: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
+  let lastRead: { readonly data: unknown; readonly list: readonly PublishedShareStatusStatement[] } | undefined;
   const partStore = new LargeShareStore(session, mount, wallet.name, signal);
   const list = async (): Promise<readonly StoredShareEnvelope[]> =>
     parseEnvelopes((await readKvV2Entry(session, envelopesLocation, signal)).data);
@@ -113,27 +113,27 @@ export function createKvShareStore(
         statementsLocation,
         (data) => {
           const existing = parseStatements(data, cache);
-          const updated = addSignedStatements(wallet, existing, newStatements);
-          return isDeepStrictEqual(updated, existing) ? undefined : serialiseSignedStatements(updated);
+          const updated = addShareStatusStatements(wallet, existing, newStatements);
+          return isDeepStrictEqual(updated, existing) ? undefined : serialiseShareStatusStatements(updated);
         },
         signal,
       ),
   };
 }
 
-export function serialiseSignedStatements(statements: readonly PublishedEpochStatement[]): {
+export function serialiseShareStatusStatements(statements: readonly PublishedShareStatusStatement[]): {
   readonly statements: string;
 } {
   return { statements: JSON.stringify(statements.map(toStored)) };
 }
 
-function toStored(statement: PublishedEpochStatement): PublishedEpochStatement {
+function toStored(statement: PublishedShareStatusStatement): PublishedShareStatusStatement {
   return PREFIXED_KINDS.includes(statement.kind)
     ? { ...statement, kind: 'retired', text: `${statement.kind} ${statement.text}` }
     : statement;
 }
 
-function fromStored(statement: PublishedEpochStatement): PublishedEpochStatement {
+function fromStored(statement: PublishedShareStatusStatement): PublishedShareStatusStatement {
   const kind =
     statement.kind === 'retired' ? PREFIXED_KINDS.find((name) => statement.text.startsWith(`${name} `)) : undefined;
   return kind === undefined ? statement : { ...statement, kind, text: statement.text.slice(kind.length + 1) };
@@ -168,7 +168,7 @@ function parseEnvelopes(data: unknown): readonly StoredShareEnvelope[] {
   return data === undefined ? [] : parseKvEntry(envelopesSchema, data, 'envelopes').envelopes;
 }
 
-function parseStatements(data: unknown, cache: StatementCache): readonly PublishedEpochStatement[] {
+function parseStatements(data: unknown, cache: StatementCache): readonly PublishedShareStatusStatement[] {
   return data === undefined
     ? []
     : parseKvEntry(statementsSchema, data, 'statements').statements.map((one) => cache.same(one));
@@ -179,10 +179,10 @@ function parseStatements(data: unknown, cache: StatementCache): readonly Publish
  * `isStatementSignedWithKey` and `parseSignedNodeStatement` cache their results by object identity.
  */
 class StatementCache {
-  readonly #bySignature = new Map<string, PublishedEpochStatement>();
+  readonly #bySignature = new Map<string, PublishedShareStatusStatement>();
   #characters = 0;
 
-  same(statement: PublishedEpochStatement): PublishedEpochStatement {
+  same(statement: PublishedShareStatusStatement): PublishedShareStatusStatement {
     const cached = this.#bySignature.get(statement.signature);
     if (cached !== undefined && isDeepStrictEqual(cached, statement)) return cached;
     this.#characters += statement.text.length;

@@ -4,14 +4,14 @@ import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-com
 import {
   computeTestSignatureChallenge,
   listNodesWithoutBackup,
-  publishEpochConfirmation,
+  publishNewSharesConfirmation,
   listUnconfirmedNodes,
 } from './share-retirement-checks.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
   type ShareEpochState,
-  type PublishedEpochStatement,
+  type PublishedShareStatusStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
@@ -19,8 +19,8 @@ import {
 import {
   getWalletStateForNode,
   missingNodeStateError,
-  saveCommittedEpoch,
-  requireCommittedEpoch,
+  saveCommittedShareEpoch,
+  requireCommittedShareEpoch,
   requireNodeState,
 } from './node-state.ts';
 import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.ts';
@@ -53,7 +53,7 @@ export interface BootWithoutLocalStateOptions {
    * The statements in each node's KV store. Only the other nodes' stores count, and all of them are required: an
    * attacker may have rolled back this node's whole store, including the other nodes' acknowledgements in it.
    */
-  readonly elsewhere?: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
+  readonly elsewhere?: ReadonlyMap<string, readonly PublishedShareStatusStatement[]>;
 }
 
 /**
@@ -70,7 +70,7 @@ export async function loadSharesAtNodeBoot(
   const savedState = await node.state.read();
   const state = savedState ?? inferLocalState(wallet, node.name, storeState, missingStateOptions);
   const walletState = getWalletStateForNode(wallet, state, storeState);
-  const current = requireCommittedEpoch(wallet, walletState);
+  const current = requireCommittedShareEpoch(wallet, walletState);
   try {
     return await loadEpochShares(wallet, node, walletState, current);
   } catch (error) {
@@ -128,7 +128,7 @@ async function saveBootState(
   const state = await node.state.read();
   if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
   await node.state.exclusively(async () => {
-    await saveCommittedEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(wallet, node, current);
     if (awaitsSignature) await node.state.write({ ...(await requireNodeState(node)), booted: current.epoch });
   });
 }
@@ -154,7 +154,7 @@ async function tryAcknowledge(
   if (current.acknowledged.has(node.name)) return undefined;
   try {
     await publishShareAcknowledgement(wallet, node, current);
-    if (shouldConfirm) await publishEpochConfirmation(wallet, node, current, { type: 'commitment' });
+    if (shouldConfirm) await publishNewSharesConfirmation(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;

@@ -1,8 +1,8 @@
 import type { ShareHeader } from './envelope.ts';
-import type { BackupReport, ShareEpochState, PublishedEpochStatement } from './share-version-state.ts';
+import type { BackupReport, ShareEpochState, PublishedShareStatusStatement } from './share-version-state.ts';
 import type { HpkeDecryptor } from './hpke.ts';
 import type { NodeSigner } from './signing.ts';
-import type { SignedNodeStatement } from './signed-node-statement.ts';
+import type { SignedNodeStatement } from './sign-and-parse-status-statement.ts';
 
 /** A node's KV store: its envelopes, and the signed statements of all of the wallet's nodes. */
 export interface NodeShareStore {
@@ -19,9 +19,9 @@ export interface NodeShareStore {
   replaceEnvelope(epoch: number, envelope: SignedNodeStatement): Promise<void>;
   /** Removes an epoch's envelope from the current KV version. */
   dropEnvelope(epoch: number): Promise<void>;
-  statements(): Promise<readonly PublishedEpochStatement[]>;
+  statements(): Promise<readonly PublishedShareStatusStatement[]>;
   /** Adds statements to the list by check-and-set. Duplicates are ignored. */
-  publish(statements: readonly PublishedEpochStatement[]): Promise<void>;
+  publish(statements: readonly PublishedShareStatusStatement[]): Promise<void>;
 }
 
 /** State that a node keeps on its own disk, as it cannot trust a KV store for it. Saved before it is published. */
@@ -54,8 +54,8 @@ export interface MpcNodeStateFile {
   /** Writes the state durably and atomically: a crash leaves either the old or the new state. */
   write(state: MpcNodeLocalState): Promise<void>;
   /** Returns the node's copy of the committed epoch's record, or an empty list if it has none. */
-  readRecord(): Promise<readonly PublishedEpochStatement[]>;
-  writeRecord(record: readonly PublishedEpochStatement[]): Promise<void>;
+  readRecord(): Promise<readonly PublishedShareStatusStatement[]>;
+  writeRecord(record: readonly PublishedShareStatusStatement[]): Promise<void>;
   /**
    * Runs `work` while holding this node's lock for the wallet, so that no other process changes the state or makes a
    * conflicting decision. Not reentrant.

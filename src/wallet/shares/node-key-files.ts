@@ -15,7 +15,7 @@ import {
 } from '../../core/files/files.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
 import type { MpcNodeKeys, MpcNodeLocalState, MpcNodeStateFile } from './mpc-node-types.ts';
-import { createMissingKeySigner, type NodeSigner, createSignerFromPem } from './signing.ts';
+import { createAlwaysFailingSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
  * A node's home folder holds its signing key, and each wallet's epoch keys and state. It has mode 0700, is on the
@@ -111,7 +111,7 @@ export async function openNodeKeyFiles(home: string, wallet: string, credentials
   const loadDecryptor = (epoch: number): Promise<HpkeDecryptor | undefined> =>
     loadPrivateKey(getEpochKeyPath(epoch), createDecryptorFromPem);
   return {
-    signer: (await findSigner(home, credentialsFolder)) ?? createMissingKeySigner(missingSigningKeyError(home)),
+    signer: (await findSigner(home, credentialsFolder)) ?? createAlwaysFailingSigner(missingSigningKeyError(home)),
     opener: loadDecryptor,
     make: async (epoch) => {
       const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();
@@ -151,9 +151,9 @@ export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFil
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
     readRecord: async () => {
       const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
-      const { publishedEpochStatementSchema } = await import('./share-version-state.ts');
+      const { publishedShareStatusStatementSchema } = await import('./share-version-state.ts');
       const result = v.safeParse(
-        v.pipe(v.string(), v.parseJson(), v.array(publishedEpochStatementSchema)),
+        v.pipe(v.string(), v.parseJson(), v.array(publishedShareStatusStatementSchema)),
         text ?? '[]',
       );
       if (result.success) return result.output;

@@ -2,15 +2,15 @@ import { QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import {
   type ShareEpochState,
-  type EpochStatementType,
-  EPOCH_STATEMENT_FORMATS,
-  type PublishedEpochStatement,
+  type ShareStatusStatementType,
+  SHARE_STATUS_STATEMENT_FORMATS,
+  type PublishedShareStatusStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
-import { signNodeStatement } from './signed-node-statement.ts';
+import { signNodeStatement } from './sign-and-parse-status-statement.ts';
 
 /**
  * Returns the node's local state.
@@ -80,16 +80,16 @@ export async function readNodeWalletState(
  * Reads the committed epoch that this node follows.
  * @throws QuorateError `epoch-uncommitted`, and as `readNodeWalletState`.
  */
-export async function readCommittedEpoch(
+export async function readCommittedShareEpoch(
   wallet: Wallet,
   node: MpcNode,
 ): Promise<{ readonly view: WalletState; readonly current: ShareEpochState }> {
   const { view } = await readNodeWalletState(wallet, node);
-  return { view, current: requireCommittedEpoch(wallet, view) };
+  return { view, current: requireCommittedShareEpoch(wallet, view) };
 }
 
 /** @throws QuorateError `epoch-uncommitted`. */
-export function requireCommittedEpoch(wallet: Wallet, walletState: WalletState): ShareEpochState {
+export function requireCommittedShareEpoch(wallet: Wallet, walletState: WalletState): ShareEpochState {
   const current = walletState.epochs.get(walletState.committed);
   if (current?.commit !== undefined) return current;
   const changedKeyHint =
@@ -109,13 +109,13 @@ function canSwitchToEpoch(wallet: Wallet, state: MpcNodeLocalState, epochState: 
   if (epochState.commit === undefined) return false;
   return (
     epochState.epoch <= state.committed ||
-    epochState.epoch >= getLastSignedEpoch(state) ||
+    epochState.epoch >= getLastSignedShareEpoch(state) ||
     epochState.acknowledged.size >= wallet.threshold
   );
 }
 
 /** Returns the last epoch whose commit record the node has decided to sign, or 0 if none since the committed one. */
-export function getLastSignedEpoch({ decided, signed = 0 }: MpcNodeLocalState): number {
+export function getLastSignedShareEpoch({ decided, signed = 0 }: MpcNodeLocalState): number {
   return decided === undefined || decided.decision === 'abandoned' ? signed : decided.epoch;
 }
 
@@ -123,7 +123,7 @@ export function getLastSignedEpoch({ decided, signed = 0 }: MpcNodeLocalState): 
  * Saves `current` as the committed epoch in the node's local state, keeping its decisions on later epochs.
  * @throws QuorateError `node-busy` if another process has signed a later epoch in the meantime.
  */
-export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<void> {
+export async function saveCommittedShareEpoch(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<void> {
   const { epoch } = current;
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
@@ -151,7 +151,7 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
  * Publishes the node's local copy of the commit record to its KV store, for when no store has it any more.
  * @throws QuorateError `epoch-stale` if the node has no copy; `statement-invalid`.
  */
-export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Promise<number> {
+export async function republishShareCommitRecord(wallet: Wallet, node: MpcNode): Promise<number> {
   const record = await node.state.readRecord();
   const { committed } = computeWalletState(wallet, record);
   if (committed === 0) {
@@ -175,10 +175,14 @@ export function shareRefreshConflictError(wallet: Wallet, epoch: number, message
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */
-export async function publishSignedStatement(node: MpcNode, kind: EpochStatementType, text: string): Promise<void> {
-  const signed: PublishedEpochStatement = {
+export async function publishShareStatusStatement(
+  node: MpcNode,
+  kind: ShareStatusStatementType,
+  text: string,
+): Promise<void> {
+  const signed: PublishedShareStatusStatement = {
     kind,
-    ...(await signNodeStatement(EPOCH_STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),
+    ...(await signNodeStatement(SHARE_STATUS_STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),
   };
   await node.store.publish([signed]);
 }

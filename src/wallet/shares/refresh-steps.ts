@@ -10,8 +10,8 @@ import {
 import { sha256OfText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
-  EPOCH_COMMIT_STATEMENT_FORMAT,
-  buildCommitRecord,
+  NEW_SHARES_COMMIT_STATEMENT_FORMAT,
+  buildShareCommitRecord,
   type ShareEpochState,
   isShareLost,
   type Wallet,
@@ -19,9 +19,9 @@ import {
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
-  publishSignedStatement,
+  publishShareStatusStatement,
   readNodeWalletState,
-  saveCommittedEpoch,
+  saveCommittedShareEpoch,
   requireNodeState,
 } from './node-state.ts';
 import {
@@ -33,12 +33,12 @@ import {
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import {
   verifyStoredShare,
-  confirmEpochAutomatically,
+  confirmNewSharesAutomatically,
   publishBackupReport,
-  retireEarlierEpochs,
-} from './confirm-and-retire-epochs.ts';
-import { moveShareToLaterEpoch } from './stage-new-share.ts';
-import { parseNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
+  retireOldShares,
+} from './confirm-new-and-retire-old-shares.ts';
+import { renumberStagedShare } from './stage-new-share.ts';
+import { parseNodeStatement, serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
 /*
@@ -51,7 +51,7 @@ import { assertSameWalletKey } from './wallet-public-key-check.ts';
  *   - a node that has signed a later epoch does not go to an earlier one whose last signature comes late
  *     (`canSwitchToEpoch`).
  *
- * The last shares that can sign are never destroyed: see `retireEarlierEpochs`.
+ * The last shares that can sign are never destroyed: see `retireOldShares`.
  */
 
 export type PendingShareRefreshPhase = 'staging' | 'signatures' | 'acknowledgements' | 'backups' | 'confirmations';
@@ -84,11 +84,11 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
     const current = view.epochs.get(view.committed);
     const switchResult = current && (await switchToCommittedEpoch(wallet, node, state, current));
     if (switchResult !== undefined) return switchResult;
-    const movedToEpoch = await moveShareToLaterEpoch(wallet, node, state, view);
+    const movedToEpoch = await renumberStagedShare(wallet, node, state, view);
     if (movedToEpoch !== undefined) return { did: 'staged', epoch: movedToEpoch };
     const abandoned = await discardFailedShareRefreshes(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
-    if (current !== undefined && (await retireEarlierEpochs(wallet, node, view, current))) {
+    if (current !== undefined && (await retireOldShares(wallet, node, view, current))) {
       return { did: 'retired', epoch: current.previous };
     }
     // Sign before running the backup and the verifier, so that their failure cannot block leaving a bad epoch.
@@ -121,7 +121,7 @@ async function switchToCommittedEpoch(
   }
   // Save even if this node has already acknowledged: its disk may have been lost or restored since then, and with
   // outdated local state it could not take part in a later epoch.
-  await saveCommittedEpoch(wallet, node, current);
+  await saveCommittedShareEpoch(wallet, node, current);
   if (await reportShareLostOrRestored(wallet, node, current, lossError === undefined)) {
     return { did: lossError === undefined ? 'found' : 'lost', epoch };
   }
@@ -146,12 +146,12 @@ async function signNextEpoch(
     .filter((one) => !isRefreshBlockedForNode(one, node.name, walletState.committed))
     .toSorted((a, b) => a.epoch - b.epoch);
   if (next === undefined) return { did: 'nothing', waitsFor: undefined };
-  const commit = buildCommitRecord(wallet, next);
+  const commit = buildShareCommitRecord(wallet, next);
   if (commit === undefined) return { did: 'nothing', waitsFor: 'staging' };
   if (next.votes.has(node.name)) return { did: 'nothing', waitsFor: 'signatures' };
   await signCommit(wallet, node, state, walletState, {
     ...next,
-    commit: serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, commit),
+    commit: serialiseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, commit),
   });
   return { did: 'signed', epoch: next.epoch };
 }
@@ -175,8 +175,8 @@ async function signCommit(
     );
   }
   // The decision is final, and its signature may already be published. Withholding it would block all later epochs.
-  if (decided?.epoch === epoch) return publishSignedStatement(node, 'commit', text);
-  if (parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
+  if (decided?.epoch === epoch) return publishShareStatusStatement(node, 'commit', text);
+  if (parseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
@@ -192,7 +192,7 @@ async function signCommit(
   await assertSameWalletKey(wallet, walletState, await readVerifiedShareHeader(wallet, node, next));
   await verifyStoredShare(wallet, node, next);
   await node.state.write({ ...state, decided: { epoch, decision } });
-  await publishSignedStatement(node, 'commit', text);
+  await publishShareStatusStatement(node, 'commit', text);
 }
 
 /** Backs up the committed epoch, or confirms it if no backup is due. */
@@ -207,7 +207,7 @@ async function backUpAndConfirm(
     await publishBackupReport(node, await node.backUp(current));
     return { did: 'backed up', epoch: current.epoch };
   }
-  const isConfirmed = await confirmEpochAutomatically(wallet, node, walletState, current);
+  const isConfirmed = await confirmNewSharesAutomatically(wallet, node, walletState, current);
   return isConfirmed ? { did: 'confirmed', epoch: current.epoch } : undefined;
 }
 

@@ -10,7 +10,7 @@ import {
   mpcRunIdSchema,
   sharingSchemeSchema,
 } from './envelope.ts';
-import { epochSchema } from './signed-node-statement.ts';
+import { epochSchema } from './sign-and-parse-status-statement.ts';
 
 /** Parsers that convert input from MPC programs and users to a header's canonical form. No message quotes a value. */
 

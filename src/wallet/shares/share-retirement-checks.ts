@@ -2,7 +2,7 @@ import { isVerifiableScheme } from './feldman-commitment.ts';
 import { sha256OfText } from './envelope.ts';
 import {
   type BackupReport,
-  EPOCH_CONFIRMED_STATEMENT_FORMAT,
+  NEW_SHARES_WORK_STATEMENT_FORMAT,
   type ShareEpochState,
   type ShareValidityEvidence,
   hasRefreshFailed,
@@ -10,9 +10,9 @@ import {
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
-import { publishSignedStatement } from './node-state.ts';
+import { publishShareStatusStatement } from './node-state.ts';
 import type { MpcNode } from './mpc-node-types.ts';
-import { serialiseNodeStatement } from './signed-node-statement.ts';
+import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 
 /** The preconditions for retiring the epochs before the committed one, evaluated from the signed statements. */
 
@@ -76,17 +76,17 @@ export function canConfirmRefreshAutomatically(wallet: Wallet, epoch: ShareEpoch
  * Publishes this node's confirmation. The caller must have reread the share after obtaining the evidence, and after all
  * backups were reported.
  */
-export async function publishEpochConfirmation(
+export async function publishNewSharesConfirmation(
   wallet: Wallet,
   node: MpcNode,
   epochState: ShareEpochState,
   evidence: ShareValidityEvidence,
 ): Promise<void> {
   const { epoch, commit = '' } = epochState;
-  await publishSignedStatement(
+  await publishShareStatusStatement(
     node,
     'confirmed',
-    serialiseNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, {
+    serialiseNodeStatement(NEW_SHARES_WORK_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch,
       commit: sha256OfText(commit),

@@ -10,7 +10,7 @@ import {
   parseSignedNodeStatement,
   type SignedNodeStatement,
   signedNodeStatementSchema,
-} from './signed-node-statement.ts';
+} from './sign-and-parse-status-statement.ts';
 
 /** States that the node has stored its share of this epoch under this hash, and can read it. */
 export const SHARE_STAGED_STATEMENT_FORMAT = {
@@ -22,7 +22,7 @@ export const SHARE_STAGED_STATEMENT_FORMAT = {
  * The commit record of an epoch: one text that all nodes sign. The epoch is committed once every node has signed it. A
  * node signs at most one record per epoch, and none for an epoch that it has abandoned.
  */
-export const EPOCH_COMMIT_STATEMENT_FORMAT = {
+export const NEW_SHARES_COMMIT_STATEMENT_FORMAT = {
   format: 'quorate-commit/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -34,19 +34,19 @@ export const EPOCH_COMMIT_STATEMENT_FORMAT = {
 } as const;
 
 /** States that the node has not signed this epoch's commit record, and never will. */
-export const EPOCH_ABANDONED_STATEMENT_FORMAT = {
+export const REFRESH_ABANDONED_STATEMENT_FORMAT = {
   format: 'quorate-abandoned/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
 /** States that the node has this epoch's commit record, and can read its share. */
-export const EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT = {
+export const COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT = {
   format: 'quorate-acknowledged/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema, commit: statementHashSchema }),
 } as const;
 
 /** States that the node has destroyed its private keys of this epoch and all earlier ones. */
-export const EPOCH_RETIRED_STATEMENT_FORMAT = {
+export const OLD_SHARES_RETIRED_STATEMENT_FORMAT = {
   format: 'quorate-retired/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
@@ -74,7 +74,7 @@ const evidenceSchema = v.variant('type', [
 export type ShareValidityEvidence = v.InferOutput<typeof evidenceSchema>;
 
 /** States that the node has this evidence, that all backups are reported, and that it has reread its share since. */
-export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
+export const NEW_SHARES_WORK_STATEMENT_FORMAT = {
   format: 'quorate-confirmed/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -102,7 +102,7 @@ export type BackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT
 /**
  * States that the node cannot read its share of this epoch, or can again after a restore. The highest `sequence` wins.
  */
-export const SHARE_READABILITY_STATEMENT_FORMAT = {
+export const SHARE_IS_READABLE_STATEMENT_FORMAT = {
   format: 'quorate-readable/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -112,24 +112,24 @@ export const SHARE_READABILITY_STATEMENT_FORMAT = {
   }),
 } as const;
 
-export const EPOCH_STATEMENT_FORMATS = {
+export const SHARE_STATUS_STATEMENT_FORMATS = {
   'staged': SHARE_STAGED_STATEMENT_FORMAT,
-  'commit': EPOCH_COMMIT_STATEMENT_FORMAT,
-  'abandoned': EPOCH_ABANDONED_STATEMENT_FORMAT,
-  'acknowledged': EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
-  'retired': EPOCH_RETIRED_STATEMENT_FORMAT,
-  'confirmed': EPOCH_CONFIRMED_STATEMENT_FORMAT,
+  'commit': NEW_SHARES_COMMIT_STATEMENT_FORMAT,
+  'abandoned': REFRESH_ABANDONED_STATEMENT_FORMAT,
+  'acknowledged': COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT,
+  'retired': OLD_SHARES_RETIRED_STATEMENT_FORMAT,
+  'confirmed': NEW_SHARES_WORK_STATEMENT_FORMAT,
   'backed-up': SHARE_BACKED_UP_STATEMENT_FORMAT,
-  'readable': SHARE_READABILITY_STATEMENT_FORMAT,
+  'readable': SHARE_IS_READABLE_STATEMENT_FORMAT,
 };
-export type EpochStatementType = keyof typeof EPOCH_STATEMENT_FORMATS;
+export type ShareStatusStatementType = keyof typeof SHARE_STATUS_STATEMENT_FORMATS;
 
 /** A signed statement in a KV store. Every store's list converges to the union of all lists. */
-export const publishedEpochStatementSchema = v.strictObject({
-  kind: v.picklist(Object.keys(EPOCH_STATEMENT_FORMATS) as EpochStatementType[]),
+export const publishedShareStatusStatementSchema = v.strictObject({
+  kind: v.picklist(Object.keys(SHARE_STATUS_STATEMENT_FORMATS) as ShareStatusStatementType[]),
   ...signedNodeStatementSchema.entries,
 });
-export type PublishedEpochStatement = v.InferOutput<typeof publishedEpochStatementSchema>;
+export type PublishedShareStatusStatement = v.InferOutput<typeof publishedShareStatusStatementSchema>;
 
 /** A wallet's pinned settings: its nodes and their keys, and its threshold. */
 export interface Wallet {
@@ -187,7 +187,7 @@ export interface ShareEpochState {
   /** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
   readonly previous: number;
   /** The signed statements that make up the staged shares and the commit record. */
-  readonly record: readonly PublishedEpochStatement[];
+  readonly record: readonly PublishedShareStatusStatement[];
 }
 
 export interface WalletState {
@@ -203,7 +203,7 @@ export interface WalletState {
  * a pinned node. No single node can make this fail.
  * @throws QuorateError `epoch-conflict` if every node signed two commit records for one epoch.
  */
-export function computeWalletState(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
+export function computeWalletState(wallet: Wallet, statements: readonly PublishedShareStatusStatement[]): WalletState {
   const cached = walletStateCache.get(statements);
   if (cached?.wallet === wallet) return cached.view;
   const view = evaluateStatements(wallet, statements);
@@ -215,11 +215,11 @@ export function computeWalletState(wallet: Wallet, statements: readonly Publishe
  * Caches states by list: a store returns the same list while it is unchanged, and a waiting node evaluates it often.
  */
 const walletStateCache = new WeakMap<
-  readonly PublishedEpochStatement[],
+  readonly PublishedShareStatusStatement[],
   { readonly wallet: Wallet; readonly view: WalletState }
 >();
 
-function evaluateStatements(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
+function evaluateStatements(wallet: Wallet, statements: readonly PublishedShareStatusStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
   for (const statement of statements) {
@@ -270,10 +270,10 @@ export function createEmptyShareEpochState(epoch: number): ShareEpochState {
  * @throws QuorateError `epoch-conflict` if the shares differ in previous epoch, scheme, threshold, commitment or run,
  * if two have the same index, or if a node contradicted itself.
  */
-export function buildCommitRecord(
+export function buildShareCommitRecord(
   wallet: Wallet,
   epochState: ShareEpochState,
-): v.InferOutput<typeof EPOCH_COMMIT_STATEMENT_FORMAT.schema> | undefined {
+): v.InferOutput<typeof NEW_SHARES_COMMIT_STATEMENT_FORMAT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
   const staged = names.map((node) => ({ node, found: epochState.staged.get(node) }));
   const [first] = staged;
@@ -339,7 +339,7 @@ interface Draft extends ShareEpochState {
   readonly confirmed: Map<string, ShareValidityEvidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
-  readonly record: PublishedEpochStatement[];
+  readonly record: PublishedShareStatusStatement[];
   /** Statements that count only if they refer to the epoch's commit record. */
   readonly pending: { readonly commit: string; readonly apply: () => void }[];
   /** All staged statements, by node and text. */
@@ -368,16 +368,23 @@ function newDraft(epoch: number): Draft {
 }
 
 /** Returns a statement's epoch, or undefined if it is malformed or not signed by a pinned node of the wallet. */
-export function getVerifiedStatementEpoch(wallet: Wallet, statement: PublishedEpochStatement): number | undefined {
+export function verifyStatementAndGetShareEpoch(
+  wallet: Wallet,
+  statement: PublishedShareStatusStatement,
+): number | undefined {
   const subject = readSubject(statement);
   if (subject?.wallet !== wallet.name || (subject.node ?? statement.node) !== statement.node) return undefined;
-  return isSignedByNode(wallet, EPOCH_STATEMENT_FORMATS[statement.kind].format, statement, subject.epoch)
+  return isSignedByNode(wallet, SHARE_STATUS_STATEMENT_FORMATS[statement.kind].format, statement, subject.epoch)
     ? subject.epoch
     : undefined;
 }
 
-function addVerifiedStatement(wallet: Wallet, statement: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
-  const epoch = getVerifiedStatementEpoch(wallet, statement);
+function addVerifiedStatement(
+  wallet: Wallet,
+  statement: PublishedShareStatusStatement,
+  epochs: Map<number, Draft>,
+): boolean {
+  const epoch = verifyStatementAndGetShareEpoch(wallet, statement);
   if (epoch === undefined) return false;
   const draft = epochs.get(epoch) ?? newDraft(epoch);
   epochs.set(epoch, draft);
@@ -387,12 +394,13 @@ function addVerifiedStatement(wallet: Wallet, statement: PublishedEpochStatement
 }
 
 /** Returns a statement's wallet and epoch, or undefined if it is malformed, which must not block other nodes. */
-function readSubject(published: PublishedEpochStatement): { wallet: string; epoch: number; node?: string } | undefined {
+function readSubject(
+  published: PublishedShareStatusStatement,
+): { wallet: string; epoch: number; node?: string } | undefined {
   try {
-    const statement = parseSignedNodeStatement<(typeof EPOCH_STATEMENT_FORMATS)[EpochStatementType]['schema']>(
-      EPOCH_STATEMENT_FORMATS[published.kind],
-      published,
-    );
+    const statement = parseSignedNodeStatement<
+      (typeof SHARE_STATUS_STATEMENT_FORMATS)[ShareStatusStatementType]['schema']
+    >(SHARE_STATUS_STATEMENT_FORMATS[published.kind], published);
     return 'header' in statement ? statement.header : statement;
   } catch (error) {
     if (isQuorateError(error, 'statement-invalid')) return undefined;
@@ -400,7 +408,7 @@ function readSubject(published: PublishedEpochStatement): { wallet: string; epoc
   }
 }
 
-function applyStatement(statement: PublishedEpochStatement, draft: Draft): void {
+function applyStatement(statement: PublishedShareStatusStatement, draft: Draft): void {
   const { node, text } = statement;
   switch (statement.kind) {
     case 'staged': {
@@ -416,12 +424,12 @@ function applyStatement(statement: PublishedEpochStatement, draft: Draft): void 
       return;
     case 'acknowledged':
       draft.pending.push({
-        commit: parseSignedNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, statement).commit,
+        commit: parseSignedNodeStatement(COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT, statement).commit,
         apply: () => draft.acknowledged.add(node),
       });
       return;
     case 'confirmed': {
-      const { commit, evidence } = parseSignedNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, statement);
+      const { commit, evidence } = parseSignedNodeStatement(NEW_SHARES_WORK_STATEMENT_FORMAT, statement);
       const apply = (): void => {
         // Actual evidence takes precedence over a manual decision, in any order of the statements.
         if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
@@ -436,7 +444,7 @@ function applyStatement(statement: PublishedEpochStatement, draft: Draft): void 
       return;
     }
     case 'readable': {
-      const { sequence, readable } = parseSignedNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, statement);
+      const { sequence, readable } = parseSignedNodeStatement(SHARE_IS_READABLE_STATEMENT_FORMAT, statement);
       const lastSequence = draft.readable.get(node)?.sequence ?? 0;
       // After a store rollback, a node can reuse a sequence number. The loss report then wins.
       if (sequence > lastSequence || (sequence === lastSequence && !readable))
@@ -456,7 +464,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
     // A record that lists other nodes belongs to another wallet with the same name.
     return (
-      parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, one)
+      parseSignedNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, one)
         .staged.map(({ node }) => node)
         .join() === nodes.join()
     );
@@ -470,7 +478,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     );
   }
   const [vote] = unanimousVotes;
-  const record = vote && parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, vote);
+  const record = vote && parseSignedNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, vote);
   if (vote !== undefined) {
     draft.commit = vote.text;
     draft.previous = record?.previous ?? 0;

@@ -18,7 +18,7 @@ export interface NodeSigner {
 }
 
 /** Returns a signer that fails with `absent`, for a node whose signing key is missing or is not the pinned one. */
-export function createMissingKeySigner(absent: QuorateError): NodeSigner {
+export function createAlwaysFailingSigner(absent: QuorateError): NodeSigner {
   return { key: '', absent, sign: () => Promise.reject(absent) };
 }
 

@@ -3,9 +3,9 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import {
   abandonShareRefresh,
-  findPendingSignedEpoch,
+  findSignedButUncommittedShareEpoch,
   isRefreshBlockedForNode,
-  identifiesMpcRun,
+  hasMpcProtocolRunId,
 } from './abandon-refresh.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
@@ -19,9 +19,9 @@ import {
 } from './share-version-state.ts';
 import {
   shareRefreshConflictError,
-  publishSignedStatement,
+  publishShareStatusStatement,
   readNodeWalletState,
-  saveCommittedEpoch,
+  saveCommittedShareEpoch,
   requireNodeState,
 } from './node-state.ts';
 import {
@@ -33,7 +33,7 @@ import {
   withDecryptedShare,
 } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
-import { signNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
+import { signNodeStatement, serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
 /** A new share for a node to stage: to store and announce before its epoch is committed. */
@@ -103,7 +103,7 @@ export function prepareShareRevert(wallet: Wallet, node: MpcNode, from: number, 
  * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
  * @returns the new number; undefined when there is nothing to move.
  */
-export async function moveShareToLaterEpoch(
+export async function renumberStagedShare(
   wallet: Wallet,
   node: MpcNode,
   state: MpcNodeLocalState,
@@ -115,7 +115,7 @@ export async function moveShareToLaterEpoch(
   const [latestEpoch] = openEpochs;
   if (latestEpoch === undefined || hasRefreshFailed(latestEpoch) || latestEpoch.staged.has(node.name)) return undefined;
   if (latestEpoch.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
-  if (findPendingSignedEpoch(node.name, state, walletState) !== undefined) return undefined;
+  if (findSignedButUncommittedShareEpoch(node.name, state, walletState) !== undefined) return undefined;
   const commonFieldSets = new Set(
     [...latestEpoch.staged.values()].map(({ header }) => serialiseCommonShareFields(header)),
   );
@@ -128,7 +128,7 @@ export async function moveShareToLaterEpoch(
     );
   if (
     ownHeader?.previous !== walletState.committed ||
-    !identifiesMpcRun(ownHeader) ||
+    !hasMpcProtocolRunId(ownHeader) ||
     (await findShareLossError(wallet, node, ownHeader.epoch)) !== undefined
   )
     return undefined;
@@ -278,7 +278,7 @@ async function leaveLostEpoch(
   const current = walletState.epochs.get(walletState.committed);
   if (current === undefined || walletState.committed <= state.committed) return;
   await reportShareLostOrRestored(wallet, node, current, false);
-  await saveCommittedEpoch(wallet, node, current);
+  await saveCommittedShareEpoch(wallet, node, current);
 }
 
 function assertNoOpenVote(
@@ -288,7 +288,7 @@ function assertNoOpenVote(
   walletState: WalletState,
   epoch: number,
 ): void {
-  const pendingEpoch = findPendingSignedEpoch(node.name, state, walletState);
+  const pendingEpoch = findSignedButUncommittedShareEpoch(node.name, state, walletState);
   if (pendingEpoch === undefined || pendingEpoch >= epoch || pendingEpoch <= walletState.committed) return;
   throw new QuorateError(
     'epoch-conflict',
@@ -356,7 +356,7 @@ async function storeShare(
       },
     );
   });
-  await publishSignedStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
+  await publishShareStatusStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
 }
 
 /** Enforces the limit on stored epochs. A revert is exempt: it is how a store full of bad epochs recovers. */

@@ -15,7 +15,7 @@ import {
   type WalletState,
 } from './share-version-state.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
-import type { NodeKvStoreAnomalies } from './sync-signed-statements.ts';
+import type { NodeKvStoreAnomalies } from './sync-share-status-statements.ts';
 
 /** A wallet's status, computed from its nodes' signed statements. */
 export interface WalletStatus {
@@ -68,7 +68,10 @@ const NO_ANOMALIES: NodeKvStoreAnomalies = { rolledBack: [], unknownSigners: [] 
 /**
  * Returns a view in which the share of a node with a rolled-back store counts as lost, until the node reports again.
  */
-export function treatRollbacksAsShareLoss(walletState: WalletState, { rolledBack }: NodeKvStoreAnomalies): WalletState {
+export function markRolledBackSharesAsLost(
+  walletState: WalletState,
+  { rolledBack }: NodeKvStoreAnomalies,
+): WalletState {
   const current = walletState.epochs.get(walletState.committed);
   if (current === undefined) return walletState;
   const assumedLosses = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
@@ -77,7 +80,7 @@ export function treatRollbacksAsShareLoss(walletState: WalletState, { rolledBack
 }
 
 /** Describes a wallet for which no commit record was found. A KV store that was not read may hold one. */
-export function describeMissingCommit(hasUnreadStore: boolean): string {
+export function describeWalletWithoutCommittedShares(hasUnreadStore: boolean): string {
   return hasUnreadStore ? 'the committed epoch is unknown' : 'no epoch is committed';
 }
 
@@ -86,7 +89,7 @@ export function computeWalletStatus(
   reportedState: WalletState,
   anomalies = NO_ANOMALIES,
 ): WalletStatus {
-  const walletState = treatRollbacksAsShareLoss(reportedState, anomalies);
+  const walletState = markRolledBackSharesAsLost(reportedState, anomalies);
   const epochs = [...walletState.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = walletState.epochs.get(walletState.committed);
   const next = epochs.find(

@@ -8,23 +8,23 @@ import {
   stripShareSalt,
 } from './envelope.ts';
 import {
-  EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
-  EPOCH_COMMIT_STATEMENT_FORMAT,
-  buildCommitRecord,
+  COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT,
+  NEW_SHARES_COMMIT_STATEMENT_FORMAT,
+  buildShareCommitRecord,
   type ShareEpochState,
   isShareLost,
   isSignedByNode,
-  SHARE_READABILITY_STATEMENT_FORMAT,
+  SHARE_IS_READABLE_STATEMENT_FORMAT,
   type Wallet,
 } from './share-version-state.ts';
-import { shareRefreshConflictError, publishSignedStatement } from './node-state.ts';
+import { shareRefreshConflictError, publishShareStatusStatement } from './node-state.ts';
 import type { MpcNode } from './mpc-node-types.ts';
 import {
   parseSignedNodeStatement,
   parseNodeStatement,
   type SignedNodeStatement,
   serialiseNodeStatement,
-} from './signed-node-statement.ts';
+} from './sign-and-parse-status-statement.ts';
 
 /** A node's share after decryption. */
 export interface DecryptedNodeShare {
@@ -57,7 +57,7 @@ export async function withDecryptedShare<T>(
     });
   }
   const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
-  if (typeof epoch !== 'number' && !isApprovedShare(wallet, epoch, envelope, header)) {
+  if (typeof epoch !== 'number' && !matchesCommittedShareHeader(wallet, epoch, envelope, header)) {
     throw shareRefreshConflictError(
       wallet,
       epochNumber,
@@ -116,14 +116,14 @@ export async function findShareLossError(
  * Reports whether an envelope holds the share named in the commit record. A restored share is encrypted again, so its
  * envelope differs, but its header, with the hash of the salted share, equals the staged one.
  */
-export function isApprovedShare(
+export function matchesCommittedShareHeader(
   wallet: Wallet,
   epoch: ShareEpochState,
   envelope: SignedNodeStatement,
   header: ShareHeader,
 ): boolean {
   if (epoch.commit === undefined) return true;
-  const committedEnvelopeHash = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
+  const committedEnvelopeHash = parseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
     ({ node }) => node === envelope.node,
   )?.envelope;
   if (committedEnvelopeHash === sha256OfText(envelope.text)) return true;
@@ -137,10 +137,10 @@ export function findCommittedShareHeader(
   node: string,
 ): ShareHeader | undefined {
   try {
-    const rebuiltRecord = buildCommitRecord(wallet, epoch);
+    const rebuiltRecord = buildShareCommitRecord(wallet, epoch);
     const matches =
       rebuiltRecord !== undefined &&
-      serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, rebuiltRecord) === epoch.commit;
+      serialiseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, rebuiltRecord) === epoch.commit;
     return matches ? epoch.staged.get(node)?.header : undefined;
   } catch (error) {
     if (isQuorateError(error, 'epoch-conflict')) return undefined;
@@ -187,10 +187,10 @@ export async function publishShareAcknowledgement(
   node: MpcNode,
   { epoch, commit = '' }: ShareEpochState,
 ): Promise<void> {
-  await publishSignedStatement(
+  await publishShareStatusStatement(
     node,
     'acknowledged',
-    serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, {
+    serialiseNodeStatement(COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch,
       commit: sha256OfText(commit),
@@ -210,10 +210,10 @@ export async function reportShareLostOrRestored(
 ): Promise<boolean> {
   if (isShareLost(epochState, node.name) !== readable) return false;
   const sequence = (epochState.readable.get(node.name)?.sequence ?? 0) + 1;
-  await publishSignedStatement(
+  await publishShareStatusStatement(
     node,
     'readable',
-    serialiseNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, {
+    serialiseNodeStatement(SHARE_IS_READABLE_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch: epochState.epoch,
       sequence,

@@ -3,29 +3,33 @@ import { formatCount } from '../../core/text-layout.ts';
 import { listCurrentBackups, listNodesWithoutBackup } from './share-retirement-checks.ts';
 import { sha256OfText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
-  EPOCH_COMMIT_STATEMENT_FORMAT,
-  buildCommitRecord,
+  NEW_SHARES_COMMIT_STATEMENT_FORMAT,
+  buildShareCommitRecord,
   type ShareEpochState,
   hasRefreshFailed,
   isShareLost,
   isSignedByNode,
-  type PublishedEpochStatement,
+  type PublishedShareStatusStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
-import { mergeSignedStatements, countMissingSignedStatements } from './merge-signed-statements.ts';
-import { isApprovedShare } from './stored-share.ts';
-import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
-import { findKvStoreAnomalies, selectSignedStatementsToCopy } from './sync-signed-statements.ts';
-import { describeMissingCommit, listWalletStatusWarnings, listKvStoreAnomalyWarnings } from './status.ts';
+import { mergeShareStatusStatements, countMissingShareStatusStatements } from './merge-share-status-statements.ts';
+import { matchesCommittedShareHeader } from './stored-share.ts';
+import { parseNodeStatement, type SignedNodeStatement } from './sign-and-parse-status-statement.ts';
+import { findKvStoreAnomalies, selectShareStatusStatementsToCopy } from './sync-share-status-statements.ts';
+import {
+  describeWalletWithoutCommittedShares,
+  listWalletStatusWarnings,
+  listKvStoreAnomalyWarnings,
+} from './status.ts';
 import { walletFinding, type WalletFinding, type WalletFindingScope } from './wallet-finding.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
 
 /** The contents of one KV store. A field holds the error if it could not be read. */
 export interface MpcNodeKvStoreContents {
   readonly node: string;
-  readonly statements: readonly PublishedEpochStatement[] | QuorateError;
+  readonly statements: readonly PublishedShareStatusStatement[] | QuorateError;
   /** Operators usually cannot read these, and do not need to. */
   readonly envelopes: readonly SignedNodeStatement[] | QuorateError;
 }
@@ -48,7 +52,7 @@ export async function verifyWallet(
   checkCommitment: CommitmentChecker,
 ): Promise<readonly WalletFinding[]> {
   const findings: WalletFinding[] = [];
-  const lists = new Map<string, readonly PublishedEpochStatement[]>();
+  const lists = new Map<string, readonly PublishedShareStatusStatement[]>();
   for (const { node, statements } of stores) {
     if (statements instanceof QuorateError) {
       // Corrupt data is a failed check, unlike an unreachable server.
@@ -56,7 +60,7 @@ export async function verifyWallet(
       findings.push(walletFinding('kv-store', severity, `cannot read its KV store: ${statements.message}`, { node }));
     } else lists.set(node, statements);
   }
-  const merged = mergeSignedStatements(wallet, ...lists.values());
+  const merged = mergeShareStatusStatements(wallet, ...lists.values());
   const walletState = runCheck(findings, 'statements', () => computeWalletState(wallet, merged));
   if (walletState === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, merged));
@@ -66,7 +70,9 @@ export async function verifyWallet(
       findings.push(...listContradictionFindings(epoch));
   }
   if (walletState.committed === 0)
-    findings.push(walletFinding('commit-record', 'note', describeMissingCommit(lists.size < stores.length)));
+    findings.push(
+      walletFinding('commit-record', 'note', describeWalletWithoutCommittedShares(lists.size < stores.length)),
+    );
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
     findings.push(...epochFindings(wallet, walletState, epoch));
@@ -114,12 +120,16 @@ function listRelevantEpochs({ epochs, committed }: WalletState): readonly ShareE
 
 function storeFindings(
   wallet: Wallet,
-  lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>,
-  merged: readonly PublishedEpochStatement[],
+  lists: ReadonlyMap<string, readonly PublishedShareStatusStatement[]>,
+  merged: readonly PublishedShareStatusStatement[],
 ): WalletFinding[] {
   return [...lists].flatMap(([node, list]): WalletFinding[] => {
     const rejected = runCheck([], 'statements', () => computeWalletState(wallet, list))?.rejected ?? 0;
-    const missingCount = countMissingSignedStatements(wallet, list, selectSignedStatementsToCopy(node, merged));
+    const missingCount = countMissingShareStatusStatements(
+      wallet,
+      list,
+      selectShareStatusStatementsToCopy(node, merged),
+    );
     if (rejected > 0) {
       const message = `its KV store has ${formatCount(rejected, 'signed statement', 'signed statements')} with an invalid signature or content`;
       return [walletFinding('statements', 'error', message, { node })];
@@ -150,14 +160,14 @@ function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpo
   };
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [formatNodesMissingFrom(epoch.staged), formatNodesMissingFrom(epoch.votes)];
-    const commitRecord = runCheck(findings, 'commit-record', () => buildCommitRecord(wallet, epoch), scope);
+    const commitRecord = runCheck(findings, 'commit-record', () => buildShareCommitRecord(wallet, epoch), scope);
     if (unstaged !== '') addFinding('note', `no new share has been stored by ${unstaged}`);
     else if (commitRecord !== undefined)
       addFinding('note', `all nodes have stored new shares; not yet approved by ${unsigned}`);
     return findings;
   }
-  const commitRecord = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
-  const rebuiltRecord = runCheck(findings, 'commit-record', () => buildCommitRecord(wallet, epoch), scope);
+  const commitRecord = parseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, epoch.commit);
+  const rebuiltRecord = runCheck(findings, 'commit-record', () => buildShareCommitRecord(wallet, epoch), scope);
   if (rebuiltRecord === undefined) {
     // Without all staged statements, the record's shares cannot be verified to belong together.
     if (findings.length === 0)
@@ -250,7 +260,12 @@ function envelopeFindings(
     if (sha256OfText(envelope.text) !== announced.envelope) {
       if (
         epochState.commit !== undefined &&
-        isApprovedShare(wallet, epochState, envelope, parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text).header)
+        matchesCommittedShareHeader(
+          wallet,
+          epochState,
+          envelope,
+          parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text).header,
+        )
       ) {
         return report(
           'ok',

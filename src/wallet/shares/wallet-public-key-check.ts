@@ -1,8 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
 import { verifyPublicCommitment } from './feldman-commitment.ts';
 import type { ShareHeader } from './envelope.ts';
-import { EPOCH_COMMIT_STATEMENT_FORMAT, type Wallet, type WalletState } from './share-version-state.ts';
-import { parseNodeStatement } from './signed-node-statement.ts';
+import { NEW_SHARES_COMMIT_STATEMENT_FORMAT, type Wallet, type WalletState } from './share-version-state.ts';
+import { parseNodeStatement } from './sign-and-parse-status-statement.ts';
 
 type PublicHeader = Omit<ShareHeader, 'hash'>;
 
@@ -50,7 +50,7 @@ function previousHeaders(wallet: Wallet, walletState: WalletState, next: PublicH
   const committed =
     previousEpoch?.commit === undefined
       ? []
-      : parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, previousEpoch.commit).staged;
+      : parseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, previousEpoch.commit).staged;
   const headers = committed.flatMap(({ node, envelope }) => {
     const staged = previousEpoch?.staged.get(node);
     return staged?.envelope === envelope ? [staged.header] : [];

@@ -1,8 +1,13 @@
 import * as v from 'valibot';
 import { SkewTolerantClock } from './skew-tolerant-clock.ts';
-import { levelToRequestCount, type IdentityUsageBaseline } from './identity-baseline.ts';
+import { logScaleToRequestCount, type IdentityUsageBaseline } from './identity-baseline.ts';
 import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
-import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './population-baseline.ts';
+import {
+  HOUR_MS,
+  CrossIdentityBaseline,
+  crossIdentityBaselineSchema,
+  type RequestSpike,
+} from './cross-identity-baseline.ts';
 
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;
@@ -23,10 +28,10 @@ export interface IdentityBaselineSummary {
 const state = v.strictObject({
   ...{
     version: v.literal(1),
-    secrets: populationBaselineSchema,
-    credentials: populationBaselineSchema,
-    logins: populationBaselineSchema,
-    refusals: populationBaselineSchema,
+    secrets: crossIdentityBaselineSchema,
+    credentials: crossIdentityBaselineSchema,
+    logins: crossIdentityBaselineSchema,
+    refusals: crossIdentityBaselineSchema,
   },
 });
 
@@ -36,11 +41,11 @@ const state = v.strictObject({
  * within the configured rate.
  */
 export class UsageBaseline {
-  readonly #populations: Readonly<Record<RequestKind, PopulationBaseline>> = {
-    secrets: new PopulationBaseline('secrets'),
-    credentials: new PopulationBaseline('credentials'),
-    logins: new PopulationBaseline('logins'),
-    refusals: new PopulationBaseline('refusals'),
+  readonly #populations: Readonly<Record<RequestKind, CrossIdentityBaseline>> = {
+    secrets: new CrossIdentityBaseline('secrets'),
+    credentials: new CrossIdentityBaseline('credentials'),
+    logins: new CrossIdentityBaseline('logins'),
+    refusals: new CrossIdentityBaseline('refusals'),
   };
   readonly #clock = new SkewTolerantClock();
   readonly #falseAlarmsPerMonth: number;
@@ -87,7 +92,14 @@ export class UsageBaseline {
     const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) =>
       this.#populations[kind].limit(identity, hour + 4 * 24),
     );
-    return { kind, id, name: identity.name, days: identity.days, usual: levelToRequestCount(identity.level), limits };
+    return {
+      kind,
+      id,
+      name: identity.name,
+      days: identity.days,
+      usual: logScaleToRequestCount(identity.level),
+      limits,
+    };
   }
 
   /** Returns the state as JSON. */

@@ -7,10 +7,10 @@ const ESTIMATED_ITEM_COUNTS = Float64Array.from({ length: SIZE + 1 }, (_, set) =
 );
 
 /** The bit position, from 0 to 1,023, to which an item hashes. */
-export type BitIndex = number;
+export type HashBitPosition = number;
 
 /** Hashes with FNV-1a and an extra mixing step, because only ten bits are used. */
-export function hashToBitIndex(text: string): BitIndex {
+export function hashToBitIndex(text: string): HashBitPosition {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
@@ -26,19 +26,19 @@ export class HashedBitSet {
     return ESTIMATED_ITEM_COUNTS[size] ?? 0;
   }
 
-  has(bit: BitIndex): boolean {
+  has(bit: HashBitPosition): boolean {
     return ((this.#words[bit >>> 5] ?? 0) & (1 << (bit & 31))) !== 0;
   }
 
   /** Sets a bit, and returns whether it was unset before. */
-  add(bit: BitIndex): boolean {
+  add(bit: HashBitPosition): boolean {
     if (this.has(bit)) return false;
     this.#words[bit >>> 5] = (this.#words[bit >>> 5] ?? 0) | (1 << (bit & 31));
     this.size += 1;
     return true;
   }
 
-  forEach(visit: (bit: BitIndex) => void): void {
+  forEach(visit: (bit: HashBitPosition) => void): void {
     if (this.size === 0) return;
     for (let word = 0; word < WORDS; word += 1) {
       if (this.#words[word] === 0) continue;

@@ -57,9 +57,9 @@ export function createIdentityBaseline(name: string, hour: number): IdentityUsag
   return { name, hour, peak: 0, ...levels, days: 0, gap: 1, told: 0, toldOf: 0, doubted: 0 };
 }
 
-export const requestCountToLevel = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
+export const requestCountToLogScale = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
 
-export const levelToRequestCount = (level: number): number =>
+export const logScaleToRequestCount = (level: number): number =>
   Math.max(0, Math.floor(Math.exp(level) - COUNT_SMOOTHING_OFFSET));
 
 /**
@@ -73,14 +73,14 @@ const getTypicalLevel = ({ level, last, before }: IdentityUsageBaseline): number
  * Returns the typical level, capped by the long-term level so that an attacker cannot raise it gradually without an
  * alert.
  */
-export const getLongTermLevel = (identity: IdentityUsageBaseline): number =>
+export const getLongTermLogRequestCount = (identity: IdentityUsageBaseline): number =>
   Math.min(getTypicalLevel(identity), identity.slow + MAX_LOG_DRIFT);
 
 /**
  * Reports whether a level is so far above the typical one that it is not learnt the first time.
  * @param factor as for `updateBaselineForDay`.
  */
-export const isOutlierLevel = (identity: IdentityUsageBaseline, level: number, factor: number): boolean =>
+export const isOutlierLogRequestCount = (identity: IdentityUsageBaseline, level: number, factor: number): boolean =>
   Math.exp(level - getTypicalLevel(identity)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
@@ -92,7 +92,7 @@ export function updateBaselineForDay(identity: IdentityUsageBaseline, day: numbe
   const { high, days } = identity;
   const isEstablished = days >= MIN_BASELINE_DAYS;
   const peakRatio = Math.exp(high - getTypicalLevel(identity));
-  const wasOutlier = identity.told === day && isOutlierLevel(identity, high, factor);
+  const wasOutlier = identity.told === day && isOutlierLogRequestCount(identity, high, factor);
   // An alert was raised. One outlier may be an attack; a repeat after a second alert is taken as intended.
   if (wasOutlier && day - identity.doubted > 14) {
     identity.doubted = day;

@@ -1,4 +1,4 @@
-import { HashedBitSet, type BitIndex } from './bit-set.ts';
+import { HashedBitSet, type HashBitPosition } from './bit-set.ts';
 
 /** With more entries, hash collisions would hide too many new secrets, so the least recently seen ones are dropped. */
 const MAX_RECENT_SECRETS = 200;
@@ -8,26 +8,26 @@ export class SeenSecretSet {
   #recent = new HashedBitSet();
   #older = new HashedBitSet();
 
-  constructor(indexes: readonly BitIndex[] = []) {
+  constructor(indexes: readonly HashBitPosition[] = []) {
     for (const bit of indexes) this.add(bit);
   }
 
-  has(bit: BitIndex): boolean {
+  has(bit: HashBitPosition): boolean {
     if (this.#recent.has(bit)) return true;
     if (!this.#older.has(bit)) return false;
     this.add(bit);
     return true;
   }
 
-  add(bit: BitIndex): void {
+  add(bit: HashBitPosition): void {
     if (!this.#recent.add(bit) || this.#recent.size < MAX_RECENT_SECRETS) return;
     this.#older = this.#recent;
     this.#recent = new HashedBitSet();
   }
 
   /** Returns the state for the constructor. */
-  save(): readonly BitIndex[] {
-    const indexes = new Set<BitIndex>();
+  save(): readonly HashBitPosition[] {
+    const indexes = new Set<HashBitPosition>();
     for (const bits of [this.#older, this.#recent]) bits.forEach((bit) => indexes.add(bit));
     return [...indexes];
   }

@@ -1,4 +1,4 @@
-import { HashedBitSet, type BitIndex } from './bit-set.ts';
+import { HashedBitSet, type HashBitPosition } from './bit-set.ts';
 
 /** Half the length of the counting window. */
 export const HALF_SLIDING_WINDOW_MS = 5 * 60_000;
@@ -25,7 +25,7 @@ export class SlidingDistinctCounter {
    * Advances the window to `halfWindow`.
    * @param onExpired called with each item that leaves the window.
    */
-  turn(halfWindow: number, onExpired?: (bit: BitIndex) => void): void {
+  turn(halfWindow: number, onExpired?: (bit: HashBitPosition) => void): void {
     if (halfWindow <= this.#halfWindow && halfWindow >= this.#halfWindow - MAX_LATE_HALF_WINDOWS) return;
     this.#drop(onExpired);
     if (halfWindow !== this.#halfWindow + 1) this.#drop(onExpired);
@@ -34,11 +34,11 @@ export class SlidingDistinctCounter {
   }
 
   /** Adds an item. Late items count too, since an attacker may want to hide exactly those. */
-  add(bit: BitIndex): void {
+  add(bit: HashBitPosition): void {
     if (this.#current.add(bit) && !this.#previous.has(bit)) this.#size += 1;
   }
 
-  #drop(onExpired?: (bit: BitIndex) => void): void {
+  #drop(onExpired?: (bit: HashBitPosition) => void): void {
     if (onExpired !== undefined) this.#previous.forEach(onExpired);
     this.#previous.clear();
     [this.#current, this.#previous] = [this.#previous, this.#current];

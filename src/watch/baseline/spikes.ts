@@ -10,7 +10,7 @@ import type { WatchFinding } from '../finding.ts';
 import type { FindingReporter, WatchRule } from '../rule.ts';
 import { UsageBaseline } from './baseline.ts';
 import type { RequestKind } from './request-kinds.ts';
-import type { RequestSpike } from './population-baseline.ts';
+import type { RequestSpike } from './cross-identity-baseline.ts';
 
 const RULE = 'spike';
 /** A spike that continues within this time belongs to the same alert. */

@@ -1,8 +1,8 @@
-import { createCertificateApiKeyClient } from '../../access/client-certificates.ts';
+import { createClientCertificateManager } from '../../access/client-certificates.ts';
 import { type ApiKey, filterExpiringApiKeys, listSecretIds } from '../../access/secret-ids.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
-import { listPath, readPath } from '../../vault/api/commands.ts';
+import { listPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import type { WatchedApiKey } from '../expiring-api-keys.ts';
 
@@ -61,7 +61,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
     } else if (mountInfo?.type === 'cert') {
       const path = listPath('listCertRoles', { mount_point: mount });
       for (const role of await session.list(path)) {
-        add(`${path}/${role}`, (await (await createCertificateApiKeyClient(session, { mount, role }))?.list()) ?? []);
+        add(`${path}/${role}`, (await (await createClientCertificateManager(session, { mount, role }))?.list()) ?? []);
       }
     }
   }

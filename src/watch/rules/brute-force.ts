@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { type AuditEntry, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type AlertRuleTemplate, createFindingFromEntry, stripLoginUsername, type WatchRule } from '../rule.ts';
+import { type AlertRuleTemplate, createFindingFromEntry, stripUsernameFromLoginPath, type WatchRule } from '../rule.ts';
 
 const ADVICE: AlertRuleTemplate = {
   rule: 'guessing',
@@ -30,7 +30,7 @@ export function createBruteForceRule(): WatchRule {
         const counter = at - since > WINDOW_MS ? { since: at, count: 1 } : { since, count: count + 1 };
         counters.set(key, counter);
         if (counter.count < FAILED_LOGIN_THRESHOLD) continue;
-        const what = `${counter.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
+        const what = `${counter.count} refused logins within ten minutes at ${stripUsernameFromLoginPath(entry.request.path)}`;
         report(createFindingFromEntry(ADVICE, entry, at, { subject: key, what }));
       }
     },
@@ -41,5 +41,5 @@ export function createBruteForceRule(): WatchRule {
 
 function listCounterKeys(entry: AuditEntry): readonly string[] {
   const { remote_address: from = '', path } = entry.request;
-  return path === stripLoginUsername(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
+  return path === stripUsernameFromLoginPath(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
 }

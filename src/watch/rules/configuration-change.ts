@@ -8,7 +8,7 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { ConfigurationChangeKind } from './vault-path-categories.ts';
-import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {
@@ -38,7 +38,7 @@ const SEVERITIES: Readonly<Record<string, AlertSeverity>> = {
 export function createConfigurationChangeRule(
   findWriter: (path: string) => string | undefined = () => undefined,
 ): WatchRule {
-  const buildSubject = createChangeSubjectBuilder();
+  const buildSubject = createConfigChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const change = classifyRequest(entry);

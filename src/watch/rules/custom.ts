@@ -11,7 +11,7 @@ import {
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 
 /**
  * Creates a rule from `quorate.yaml`, which reports requests for the given paths.
@@ -23,7 +23,7 @@ export function createCustomRule(
 ): WatchRule {
   const advice: AlertRuleTemplate = { rule: name, severity, why, next, quiet: 3600 };
   const pattern = compilePathPatterns(paths);
-  const buildSubject = createChangeSubjectBuilder();
+  const buildSubject = createConfigChangeDeduplicationKeyBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {

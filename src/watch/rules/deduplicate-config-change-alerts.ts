@@ -10,7 +10,7 @@ const MAX_REQUESTS = 1000;
  * Returns a function that builds the alert subject for a change. Changes share an alert only if identity, operation,
  * path and content are the same, so that an open alert hides no other change.
  */
-export function createChangeSubjectBuilder(): (entry: AuditEntry) => string {
+export function createConfigChangeDeduplicationKeyBuilder(): (entry: AuditEntry) => string {
   // Two audit devices log the same request with different HMACs.
   const contentByRequest = new LruMap(MAX_REQUESTS, v.string());
   return (entry) => {

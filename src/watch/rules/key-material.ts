@@ -1,6 +1,6 @@
 import { type AlertRuleTemplate, describeAuditedRequest, createFindingFromEntry, type WatchRule } from '../rule.ts';
 import type { KeyMaterialRequestCategory } from './vault-path-categories.ts';
-import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: AlertRuleTemplate = {
@@ -19,7 +19,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports that a key or a CA leaves the server or is deleted, and refused attempts. */
 export function createKeyMaterialRule(): WatchRule {
-  const buildSubject = createChangeSubjectBuilder();
+  const buildSubject = createConfigChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const action = classifyRequest(entry);

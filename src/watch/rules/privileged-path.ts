@@ -7,7 +7,7 @@ import {
   type WatchRule,
 } from '../rule.ts';
 import type { PrivilegedRequestCategory } from './vault-path-categories.ts';
-import { createChangeSubjectBuilder } from './deduplicate-config-change-alerts.ts';
+import { createConfigChangeDeduplicationKeyBuilder } from './deduplicate-config-change-alerts.ts';
 import { classifyRequest } from './classify-request.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
@@ -32,7 +32,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Reports requests that bypass policies, and refused attempts. */
 export function createPrivilegedPathRule(): WatchRule {
-  const buildSubject = createChangeSubjectBuilder();
+  const buildSubject = createConfigChangeDeduplicationKeyBuilder();
   const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,

@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildMpcNodeVaultResources } from '../../../src/wallet/setup/mpc-node-vault-resources.ts';
-import { createKvShareStore, serialiseSignedStatements } from '../../../src/wallet/shares/kv-store.ts';
+import { createKvShareStore, serialiseShareStatusStatements } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { loginToPeer } from '../../../src/vault/auth/login.ts';
 import { committedDisk } from '../../wallet/shares/simulated-wallet.ts';
@@ -58,7 +58,7 @@ export const benchmark: Benchmark = {
       await writeFile(auth['secret-id-file'], node.secretId, { mode: 0o600 });
       const options = { cas: 0 };
       await asRoot(`${MOUNT}/data/${wallet}/statements`, {
-        data: serialiseSignedStatements(statements),
+        data: serialiseShareStatusStatements(statements),
         options,
       });
       await asRoot(`${MOUNT}/data/${wallet}/envelopes`, { data: { envelopes }, options });

@@ -15,7 +15,7 @@ import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation
 import {
   serialiseCustodianReceiptBody,
   renderCustodianReceipt,
-  type PeerResponseToSubmittedShare,
+  type VaultResponseToSubmittedShare,
 } from '../../../src/ceremony/remote/custodian-receipt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
@@ -107,7 +107,7 @@ function collect(
   return { ...fake, invitations, collected: collectShares(run, operation, set, { task, ...options }) };
 }
 
-function saidOf(answer: ShareSubmissionResponse): PeerResponseToSubmittedShare {
+function saidOf(answer: ShareSubmissionResponse): VaultResponseToSubmittedShare {
   const place = { peer: 'vault-1', request: 'PUT sys/fake/update' };
   if (answer.kind === 'counted') return { ...place, answer: 'counted', progress: answer.progress };
   if (answer.kind === 'complete' || answer.kind === 'wrong set' || answer.kind === 'again') {

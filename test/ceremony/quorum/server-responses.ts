@@ -1,5 +1,8 @@
 import { beforeAll, expect, it } from 'vitest';
-import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/key-operation-client.ts';
+import {
+  RekeyOrGenerateRootClient,
+  type KeyOperationKind,
+} from '../../../src/ceremony/quorum/rekey-and-generate-root-client.ts';
 import { cancelRootGeneration, readRootGenerationStatus } from '../../../src/ceremony/root-generation/attempt.ts';
 import { generateOtp } from '../../../src/ceremony/root-generation/otp.ts';
 import { RotationOperation } from '../../../src/ceremony/rotation/rotation-api.ts';
@@ -36,14 +39,17 @@ export function testAnswers(ask: () => Promise<Asked>): void {
   });
 
   /** Each answer but the last, which are the same whatever the shares are for. */
-  async function answersTo(purpose: KeyOperationKind, start: () => Promise<string>): Promise<ServerKeyOperation> {
+  async function answersTo(
+    purpose: KeyOperationKind,
+    start: () => Promise<string>,
+  ): Promise<RekeyOrGenerateRootClient> {
     const [one] = shares;
-    const idle = await ServerKeyOperation.on(session, purpose, { nonce: NOBODYS });
+    const idle = await RekeyOrGenerateRootClient.on(session, purpose, { nonce: NOBODYS });
     expect(await idle.status()).toMatchObject({ state: 'gone' });
     expect(await idle.give(one, NOBODYS)).toEqual({ kind: 'gone' });
     const nonce = await start();
     expect(await idle.status()).toMatchObject({ state: 'gone' });
-    const operation = await ServerKeyOperation.on(session, purpose, { nonce });
+    const operation = await RekeyOrGenerateRootClient.on(session, purpose, { nonce });
     expect(await operation.give(one, NOBODYS)).toEqual({ kind: 'gone' });
     expect(await operation.give(one, nonce)).toEqual({ kind: 'counted', progress: 1 });
     expect(await operation.give(one, nonce)).toEqual({ kind: 'again' });
@@ -75,7 +81,7 @@ export function testAnswers(ask: () => Promise<Asked>): void {
     expect(await operation.give(one, nonce)).toEqual({ kind: 'ended' });
     expect(await operation.status()).toMatchObject({ state: 'complete', nonce });
 
-    const verification = await ServerKeyOperation.on(session, 'rotate-root-key', { verifies: true });
+    const verification = await RekeyOrGenerateRootClient.on(session, 'rotate-root-key', { verifies: true });
     const waiting = { state: 'collecting', nonce: issued.verificationNonce, progress: 0, required: 1 };
     expect(await verification.status()).toEqual(waiting);
     const void32 = parseShare(Secret.fromText('cd'.repeat(32)), { single: true });

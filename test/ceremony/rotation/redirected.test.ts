@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { retryWhileRedirected } from '../../../src/ceremony/rotation/pending-key-operations.ts';
+import { retryWhileRedirected } from '../../../src/ceremony/rotation/find-pending-rekey-or-generate-root.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 
 const { signal } = new AbortController();

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ExpectedPromptInput } from '../../../src/cli/terminal/terminal.ts';
 import {
   createSecretRecogniser,
-  createSafePrefixMeasure,
+  createVisibleCharacterCounter,
   looksLikePassword,
   checkPromptAnswerForSecret,
   maskInput,
@@ -18,12 +18,12 @@ const token = 's.Qm7kZp2VxT9bLrN4cWdYhJ3e';
 
 /** The most that is ever seen of a text on its way in, by key or by paste. */
 function seenOf(expected: ExpectedPromptInput, text: string): number {
-  const known = createSafePrefixMeasure(expected);
+  const known = createVisibleCharacterCounter(expected);
   return Math.max(...Array.from(text, (_, at) => maskInput(text.slice(0, at + 1), known).replaceAll('*', '').length));
 }
 
 const shows = (expected: ExpectedPromptInput, text: string): boolean =>
-  maskInput(text, createSafePrefixMeasure(expected)) === text;
+  maskInput(text, createVisibleCharacterCounter(expected)) === text;
 
 describe('what is seen of an answer', () => {
   let folder: string;
@@ -58,7 +58,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path as far as it leads to something', () => {
-    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: folder }));
+    const seen = (text: string): string => maskInput(text, createVisibleCharacterCounter({ path: folder }));
     expect(['al', 'ali', 'alice.share', 'alix', 'records/bo.', './records/bo.pgp', 'records/x1'].map(seen)).toEqual([
       '**',
       'ali',
@@ -71,7 +71,8 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path in the syntax of a shell as far as it leads to something', () => {
-    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
+    const seen = (text: string): string =>
+      maskInput(text, createVisibleCharacterCounter({ path: '/' }, { HOME: folder }));
     expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
       '~/alice.share ',
       '"$HOME/records/bo.pgp"',

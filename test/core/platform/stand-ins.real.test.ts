@@ -60,9 +60,9 @@ describe('without /proc and /dev/shm', () => {
 
   it('a program in a terminal is known to get Ctrl-C directly, and is stopped with its children', async () => {
     const script = `const { isForegroundProcess } = await load('core/programs/process-group.ts');
-      const { startChildJob } = await load('core/programs/child-job.ts');
+      const { startChildProcessGroup } = await load('core/programs/child-process-group.ts');
       const command = ['sh', '-c', 'sleep 600 >/dev/null & echo $!; exec >&-; wait'];
-      const job = await startChildJob({ command, env: process.env, cwd: '/', capture: 20 });
+      const job = await startChildProcessGroup({ command, env: process.env, cwd: '/', capture: 20 });
       const child = Buffer.from(await job.output).toString().trim();
       job.group.signal('SIGTERM');
       await job.ended;
@@ -148,9 +148,9 @@ it.each([
 ])("with %s as sh, a killed quorate's program is terminated", async (_, createPlatform) => {
   const file = join(await folderOnEveryPlatform(), 'pid');
   const script = `const { startChildWatchdog } = await load('core/programs/kill-orphaned-child.ts');
-    const { startChildJob } = await load('core/programs/child-job.ts');
+    const { startChildProcessGroup } = await load('core/programs/child-process-group.ts');
     const command = ['sh', '-c', 'sleep 600 & echo $! >${file}; wait'];
-    await (await startChildJob({ command, env: process.env, cwd: '/', guard: startChildWatchdog() })).ended;`;
+    await (await startChildProcessGroup({ command, env: process.env, cwd: '/', guard: startChildWatchdog() })).ended;`;
   const [program = '', ...args] = [...(await createPlatform()), ...nodeWords(script)];
   const quorate = spawn(program, args, { stdio: 'ignore', detached: true });
   await waitUntil('the program runs', () => existsSync(file) && readFileSync(file, 'utf8').endsWith('\n'));

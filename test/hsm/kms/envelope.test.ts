@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { combineShareSubsetsIntoDataKeys } from '../../../src/hsm/kms/data-key.ts';
+import { listCandidateDataKeys } from '../../../src/hsm/kms/data-key.ts';
 import {
   decryptData,
   encryptData,
@@ -51,7 +51,7 @@ describe('a blob of format quorate-kms/1', () => {
       '53525150575655545b5a59585f5e5d5c43424140474645444b4a49484f4e4d4c01',
       'a6a7a4a5a2a3a0a1aeafacadaaaba8a9b6b7b4b5b2b3b0b1bebfbcbdbabbb8b902',
     ].map(hex);
-    for await (const key of combineShareSubsetsIntoDataKeys(parts, 2)) expect(key).toEqual(DATA_KEY);
+    for await (const key of listCandidateDataKeys(parts, 2)) expect(key).toEqual(DATA_KEY);
   });
 
   it('binds the data to the list of shares and to what the server adds', () => {

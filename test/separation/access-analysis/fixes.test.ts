@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { simulateBreachFixes } from '../../../src/separation/access-analysis/simulate-fixes.ts';
+import { simulateRecommendedPolicyFixes } from '../../../src/separation/access-analysis/simulate-fixes.ts';
 import { proveShareSeparation } from '../../../src/separation/access-analysis/check-share-separation.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from '../synthetic-cluster.ts';
 
@@ -9,7 +9,7 @@ function advised(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): readon
   change(...clusters);
   const topology = { wallets: [goldOn(clusters)], custodians: [] };
   const exports = clusters.map((one) => one.export);
-  return simulateBreachFixes(proveShareSeparation(topology, exports), topology, exports).breaches.map(
+  return simulateRecommendedPolicyFixes(proveShareSeparation(topology, exports), topology, exports).breaches.map(
     ({ mend }) => mend,
   );
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   globCovers,
-  groupCompatibleIdentities,
+  groupIdentitiesThatMayBeOneClient,
   type LoginConstraints,
   globsOverlap,
   NamesGroupedByPerson,
@@ -10,7 +10,7 @@ import {
 
 const login = (name: string, marks: LoginConstraints) => ({ name, marks });
 const together = (...logins: ReturnType<typeof login>[]): string[] =>
-  groupCompatibleIdentities(logins, () => true)
+  groupIdentitiesThatMayBeOneClient(logins, () => true)
     .sets.map((set) =>
       set
         .map(({ name }) => name)
@@ -62,7 +62,7 @@ describe('logins that can be one somebody', () => {
     fc.assert(
       fc.property(fc.array(marks, { minLength: 1, maxLength: 6 }), (all) => {
         const logins = all.map((one, index) => login(index.toString(), one));
-        const { sets } = groupCompatibleIdentities(logins, () => true);
+        const { sets } = groupIdentitiesThatMayBeOneClient(logins, () => true);
         for (const x of values)
           for (const y of values)
             for (const z of values) {
@@ -77,7 +77,7 @@ describe('logins that can be one somebody', () => {
   it('take steps that grow with their number, where each is somebody of their own', () => {
     const stepsOf = (count: number): number => {
       const people = Array.from({ length: count }, (_, index) => login('p', { somebody: [index.toString()] }));
-      return groupCompatibleIdentities([...people, login('any', {})], (some) => some.length > 1).steps;
+      return groupIdentitiesThatMayBeOneClient([...people, login('any', {})], (some) => some.length > 1).steps;
     };
     expect(stepsOf(4000)).toBeLessThanOrEqual(4.1 * stepsOf(1000));
   });

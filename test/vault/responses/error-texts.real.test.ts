@@ -2,10 +2,10 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import {
   isKeyOperationAlreadyInProgress,
-  fetchKeyOperationStatus,
+  fetchRekeyOrGenerateRootStatus,
   parseShareResponse,
-  parseKeyOperationStatus,
-} from '../../../src/ceremony/quorum/key-operation-responses.ts';
+  parseRekeyOrGenerateRootStatus,
+} from '../../../src/ceremony/quorum/rekey-and-generate-root-responses.ts';
 import type { HttpMethod, VaultResponse, PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { isInvalidTokenResponse } from '../../../src/vault/responses/errors.ts';
 import { getResponseSection } from '../../../src/vault/responses/parse.ts';
@@ -92,7 +92,7 @@ describe.each([
     const [one = '', two = ''] = live().shares;
     const other = '00000000-0000-0000-0000-000000000000';
     expect(await give(one, other)).toBe('gone');
-    const { nonce } = parseKeyOperationStatus(await begin());
+    const { nonce } = parseRekeyOrGenerateRootStatus(await begin());
     expect(isKeyOperationAlreadyInProgress(await begin())).toBe(true);
     expect([await give(one, other), await give(one, nonce), await give(one, nonce)]).toEqual([
       'gone',
@@ -101,7 +101,7 @@ describe.each([
     ]);
     expect(await give(`${two.startsWith('a') ? 'b' : 'a'}${two.slice(1)}`, nonce)).toBe('wrong set');
     await root.request('DELETE', start, { nonce });
-    expect(await fetchKeyOperationStatus(root, start)).toBeUndefined();
+    expect(await fetchRekeyOrGenerateRootStatus(root, start)).toBeUndefined();
   });
 });
 

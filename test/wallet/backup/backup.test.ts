@@ -20,7 +20,7 @@ import { identifyPassphrasePieceOwner, decryptBackup } from '../../../src/wallet
 import { checkBackupRestorable, restoreShare } from '../../../src/wallet/backup/restore.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
-import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
+import { readCommittedShareEpoch } from '../../../src/wallet/shares/node-state.ts';
 import { copyOf, Crash, makeWorld, shareOf } from '../shares/simulated-wallet.ts';
 
 const NAMES = ['Ann', 'Bo Example', 'Çelik'];
@@ -39,7 +39,7 @@ async function setUp() {
   const config: WalletBackupConfig = { threshold: 2, custodians, copies: [] };
   const readKey = (file: string) => Promise.resolve(keys[Number(file)]?.publicKey.write() ?? new Uint8Array());
   const backUp = async () => {
-    const { current } = await readCommittedEpoch(wallet, north.over());
+    const { current } = await readCommittedShareEpoch(wallet, north.over());
     const { signed, files } = await createShareBackup(wallet, north.over(), current, config, {
       openpgp: openPgp,
       readKey,

@@ -1,10 +1,10 @@
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { hasRefreshFailed, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
-import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
+import { republishShareCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
 import { prepareShareRevert } from '../../../src/wallet/shares/stage-new-share.ts';
-import { parseSignedNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
+import { parseSignedNodeStatement } from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 
@@ -213,7 +213,7 @@ async function repairStores(platform: Platform): Promise<boolean> {
   const stale = platform.setup.nodes.filter(
     (name) => (platform.disk(name).state?.committed ?? 0) > platform.view().committed,
   );
-  for (const name of stale) await republishCommitRecord(platform.wallet, platform.node(name));
+  for (const name of stale) await republishShareCommitRecord(platform.wallet, platform.node(name));
   platform.relay();
   return stale.length > 0;
 }

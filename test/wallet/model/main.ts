@@ -18,9 +18,9 @@ export interface Summary {
 
 /** The imports that get the stand-ins, by the file that has them. */
 const REPLACED: Readonly<Record<string, string>> = {
-  'signed-node-statement.ts': './signing.ts',
+  'sign-and-parse-status-statement.ts': './signing.ts',
   'envelope.ts': './hpke.ts',
-  'confirm-and-retire-epochs.ts': './test-signature.ts',
+  'confirm-new-and-retire-old-shares.ts': './test-signature.ts',
 };
 
 registerHooks({

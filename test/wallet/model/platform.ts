@@ -5,17 +5,20 @@ import { loadSharesAtNodeBoot, type LoadedKeyShare } from '../../../src/wallet/s
 import { sha256OfText } from '../../../src/wallet/shares/envelope.ts';
 import {
   type ShareEpochState,
-  getVerifiedStatementEpoch,
+  verifyStatementAndGetShareEpoch,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from '../../../src/wallet/shares/share-version-state.ts';
-import { mergeSignedStatements, addSignedStatements } from '../../../src/wallet/shares/merge-signed-statements.ts';
+import {
+  mergeShareStatusStatements,
+  addShareStatusStatements,
+} from '../../../src/wallet/shares/merge-share-status-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/mpc-node-types.ts';
-import { selectSignedStatementsToCopy } from '../../../src/wallet/shares/sync-signed-statements.ts';
-import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
+import { selectShareStatusStatementsToCopy } from '../../../src/wallet/shares/sync-share-status-statements.ts';
+import { confirmNewSharesWork } from '../../../src/wallet/shares/confirm-new-and-retire-old-shares.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
 import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
@@ -120,7 +123,7 @@ export class Platform {
   view(): WalletState {
     return computeWalletState(
       this.wallet,
-      mergeSignedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
+      mergeShareStatusStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
     );
   }
 
@@ -130,11 +133,11 @@ export class Platform {
   }
 
   relay(targets: readonly string[] = this.setup.nodes): void {
-    const known = mergeSignedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
+    const known = mergeShareStatusStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
     for (const name of targets) {
       const disk = this.disk(name);
-      const more = selectSignedStatementsToCopy(name, known).filter((one) => !disk.statements.includes(one));
-      if (more.length > 0) disk.statements = addSignedStatements(this.wallet, disk.statements, more);
+      const more = selectShareStatusStatementsToCopy(name, known).filter((one) => !disk.statements.includes(one));
+      if (more.length > 0) disk.statements = addShareStatusStatements(this.wallet, disk.statements, more);
     }
   }
 
@@ -205,7 +208,7 @@ export class Platform {
     for (const { share, names } of await this.boot(this.setup.nodes)) {
       const signature = signChallenge(share.challenge, PUBLIC_KEY);
       for (const name of names.length >= this.setup.threshold ? names : []) {
-        await attempt(() => confirmEpoch(this.wallet, this.node(name), { signature }));
+        await attempt(() => confirmNewSharesWork(this.wallet, this.node(name), { signature }));
       }
     }
   }
@@ -230,7 +233,9 @@ export class Platform {
   replaceDisk(name: string): void {
     const signed = [...this.disks.values()].flatMap((disk) => [...disk.statements, ...(disk.record ?? [])]);
     const lastEpoch = Math.max(
-      ...signed.filter(({ node }) => node === name).map((one) => getVerifiedStatementEpoch(this.wallet, one) ?? 0),
+      ...signed
+        .filter(({ node }) => node === name)
+        .map((one) => verifyStatementAndGetShareEpoch(this.wallet, one) ?? 0),
       ...this.backups.map(({ epoch }) => epoch),
     );
     const former = { node: name, key: this.wallet.nodes.get(name) ?? '', lastEpoch };

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
+import { parseNodeStatement } from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { Crash, makeWorld, type WorldNode } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import {
-  EPOCH_ABANDONED_STATEMENT_FORMAT,
-  EPOCH_COMMIT_STATEMENT_FORMAT,
+  REFRESH_ABANDONED_STATEMENT_FORMAT,
+  NEW_SHARES_COMMIT_STATEMENT_FORMAT,
   SHARE_STAGED_STATEMENT_FORMAT,
-  type EpochStatementType,
+  type ShareStatusStatementType,
   computeWalletState,
 } from '../../../src/wallet/shares/share-version-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
@@ -14,7 +14,7 @@ import {
   parseNodeStatement,
   signNodeStatement,
   serialiseNodeStatement,
-} from '../../../src/wallet/shares/signed-node-statement.ts';
+} from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
@@ -31,7 +31,12 @@ function setUp(crash?: () => boolean) {
     return epochs;
   };
   /** What a node's own key signs, whatever an honest node would do. */
-  const state = async (node: WorldNode, kind: EpochStatementType, format: string, text: string): Promise<void> => {
+  const state = async (
+    node: WorldNode,
+    kind: ShareStatusStatementType,
+    format: string,
+    text: string,
+  ): Promise<void> => {
     const { name, keys } = node.over();
     const signed = await signNodeStatement(format, text, name, keys.signer);
     node.disk.statements = [...node.disk.statements, { kind, ...signed }];
@@ -57,7 +62,7 @@ function recordOf({ wallet, east }: World, epoch: number, change: object = {}): 
     staged: new Map<string, never>(),
   };
   const named = NAMES.map((node) => ({ node, envelope: (staged.get(node) as { envelope: string }).envelope }));
-  return serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, {
+  return serialiseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, {
     wallet: wallet.name,
     epoch,
     previous: 1,
@@ -68,7 +73,7 @@ function recordOf({ wallet, east }: World, epoch: number, change: object = {}): 
 
 describe('a node that contradicts itself', { timeout: 60_000 }, () => {
   const abandonment = (epoch: number): string =>
-    serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: 'treasury', epoch });
+    serialiseNodeStatement(REFRESH_ABANDONED_STATEMENT_FORMAT, { wallet: 'treasury', epoch });
   const lies: [string, (world: World) => Promise<void>][] = [
     [
       'stages twice',
@@ -87,8 +92,8 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     [
       'signs and abandons',
       async (world) => {
-        await world.state(world.south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 2));
-        await world.state(world.south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
+        await world.state(world.south, 'commit', NEW_SHARES_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 2));
+        await world.state(world.south, 'abandoned', REFRESH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
       },
     ],
     [
@@ -98,7 +103,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
           await world.state(
             world.south,
             'commit',
-            EPOCH_COMMIT_STATEMENT_FORMAT.format,
+            NEW_SHARES_COMMIT_STATEMENT_FORMAT.format,
             recordOf(world, 2, { previous }),
           );
         }
@@ -137,7 +142,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     await world.move(1);
     await world.stageAll(2);
     await world.settle(2);
-    await world.state(world.south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
+    await world.state(world.south, 'abandoned', REFRESH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     for (const epochs of await world.booted()) expect(epochs).toContain(2);
     await world.settle();
@@ -153,18 +158,18 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // both signed epoch 2
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
+    await world.state(south, 'abandoned', REFRESH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // and epoch 3, in the place of it
-    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, record);
+    await world.state(south, 'commit', NEW_SHARES_COMMIT_STATEMENT_FORMAT.format, record);
     world.carry();
     for (const node of [east, north]) {
       expect(await runNextRefreshStep(wallet, node.over())).toEqual({ did: 'nothing', waitsFor: 'signatures' });
     }
     expect(await world.booted()).toEqual([[1], [1], [2, 1]]);
-    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 3));
+    await world.state(south, 'commit', NEW_SHARES_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 3));
     world.carry();
     expect(await world.booted()).toEqual([
       [3, 1],
@@ -184,12 +189,12 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over());
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
+    await world.state(south, 'abandoned', REFRESH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
     await runNextRefreshStep(wallet, east.over()); // east alone has signed epoch 3
-    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, record);
+    await world.state(south, 'commit', NEW_SHARES_COMMIT_STATEMENT_FORMAT.format, record);
     await world.settle();
     expect(await world.booted()).toEqual([[2], [2], [2]]);
     await world.move(4);
@@ -203,7 +208,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
       await world.state(
         node,
         'commit',
-        EPOCH_COMMIT_STATEMENT_FORMAT.format,
+        NEW_SHARES_COMMIT_STATEMENT_FORMAT.format,
         recordOf(world, 1, { previous: 0 }).replace(/[0-9a-f]{64}/, 'a'.repeat(64)),
       );
     }

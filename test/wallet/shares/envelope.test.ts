@@ -20,7 +20,7 @@ import {
   parseNodeStatement,
   signedNodeStatementSchema,
   signNodeStatement,
-} from '../../../src/wallet/shares/signed-node-statement.ts';
+} from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const opener = createDecryptorFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());

@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
-import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/share-version-state.ts';
-import { createKvShareStore, serialiseSignedStatements } from '../../../src/wallet/shares/kv-store.ts';
+import {
+  type PublishedShareStatusStatement,
+  computeWalletState,
+} from '../../../src/wallet/shares/share-version-state.ts';
+import { createKvShareStore, serialiseShareStatusStatements } from '../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { committedDisk, makeWorld } from './simulated-wallet.ts';
@@ -36,7 +39,7 @@ const sessionOver = (held: { entry: object }): PeerSession =>
 describe('what is read from stores again and again', () => {
   it('is the same statement in every store, so that its signature is checked once', async () => {
     const { wallet, statements } = await committedDisk();
-    const held = { entry: serialiseSignedStatements(statements) };
+    const held = { entry: serialiseShareStatusStatements(statements) };
     const [north, south] = [1, 2].map(() => createKvShareStore(sessionOver(held), 'mpc', wallet));
     const first = await north?.statements();
     expect(first).toEqual(statements);
@@ -47,16 +50,16 @@ describe('what is read from stores again and again', () => {
 
   it('is checked again when anything but its signature has changed', async () => {
     const { wallet, statements } = await committedDisk();
-    const held = { entry: serialiseSignedStatements(statements) };
+    const held = { entry: serialiseShareStatusStatements(statements) };
     const store = createKvShareStore(sessionOver(held), 'mpc', wallet);
     expect(computeWalletState(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
     const forged = statements.map((one) => ({ ...one, text: one.text.replaceAll('"epoch":1', '"epoch":2') }));
-    held.entry = serialiseSignedStatements(forged);
+    held.entry = serialiseShareStatusStatements(forged);
     expect(computeWalletState(wallet, await store.statements())).toMatchObject({
       committed: 0,
       rejected: forged.length,
     });
-    held.entry = serialiseSignedStatements(statements);
+    held.entry = serialiseShareStatusStatements(statements);
     expect(computeWalletState(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
   });
 });
@@ -65,11 +68,11 @@ it('the stored list has only the kinds that earlier versions know, so that they 
   const { wallet, north, move } = makeWorld(['north', 'south']);
   for (const epoch of [1, 2]) await move(epoch);
   const { statements } = north.disk;
-  const entry = serialiseSignedStatements(statements);
-  const kinds = (list: readonly PublishedEpochStatement[]): string[] =>
+  const entry = serialiseShareStatusStatements(statements);
+  const kinds = (list: readonly PublishedShareStatusStatement[]): string[] =>
     [...new Set(list.map(({ kind }) => kind))].sort();
   expect(kinds(statements)).toContain('confirmed');
-  expect(kinds(JSON.parse(entry.statements) as PublishedEpochStatement[])).toEqual([
+  expect(kinds(JSON.parse(entry.statements) as PublishedShareStatusStatement[])).toEqual([
     'acknowledged',
     'commit',
     'retired',

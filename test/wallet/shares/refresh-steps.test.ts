@@ -8,7 +8,7 @@ import {
   parseNodeStatement,
   signNodeStatement,
   serialiseNodeStatement,
-} from '../../../src/wallet/shares/signed-node-statement.ts';
+} from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 

@@ -4,11 +4,11 @@ import { isQuorateError } from '../../../src/core/errors.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { sha256OfText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
-  EPOCH_ABANDONED_STATEMENT_FORMAT,
-  EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
-  EPOCH_COMMIT_STATEMENT_FORMAT,
+  REFRESH_ABANDONED_STATEMENT_FORMAT,
+  COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT,
+  NEW_SHARES_COMMIT_STATEMENT_FORMAT,
   createEmptyShareEpochState,
-  getVerifiedStatementEpoch,
+  verifyStatementAndGetShareEpoch,
   type ShareEpochState,
   hasRefreshFailed,
   computeWalletState,
@@ -19,7 +19,7 @@ import {
   parseNodeStatement,
   signNodeStatement,
   serialiseNodeStatement,
-} from '../../../src/wallet/shares/signed-node-statement.ts';
+} from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
 import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
@@ -104,7 +104,7 @@ function restore(wallet: Wallet, world: WorldNode): void {
   disk.envelopes = disk.envelopes.filter(
     ({ text }) => parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch <= committed,
   );
-  disk.statements = disk.statements.filter((one) => (getVerifiedStatementEpoch(wallet, one) ?? 0) <= committed);
+  disk.statements = disk.statements.filter((one) => (verifyStatementAndGetShareEpoch(wallet, one) ?? 0) <= committed);
 }
 
 /** What each node would start with now, if it did: epochs by name. Nothing is changed by looking. */
@@ -164,7 +164,10 @@ describe('a wallet whose nodes crash and whose operators carry what they like', 
           const [committed = 0, ...others] = new Set(views.map((view) => view.committed));
           expect(others, 'all at the same epoch').toEqual([]);
           for (const { epochs } of views) {
-            const { previous } = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epochs.get(committed)?.commit ?? '');
+            const { previous } = parseNodeStatement(
+              NEW_SHARES_COMMIT_STATEMENT_FORMAT,
+              epochs.get(committed)?.commit ?? '',
+            );
             // A node's last retirement is kept, however old.
             const described = [...epochs.values()].filter(({ record }) => record.length > 0).map(({ epoch }) => epoch);
             expect(Math.min(...described), 'what all have left behind is dropped').toBe(previous);
@@ -235,7 +238,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
             await perform(wallet, nodes, { do: 'advance', nodes: some });
             await forge(
               'abandoned',
-              serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 2 + at }),
+              serialiseNodeStatement(REFRESH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 2 + at }),
               2,
             );
             carry();
@@ -256,7 +259,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
                 const commit = sha256OfText(text);
                 await forge(
                   'acknowledged',
-                  serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, { wallet: wallet.name, epoch, commit }),
+                  serialiseNodeStatement(COMMIT_ACKNOWLEDGED_STATEMENT_FORMAT, { wallet: wallet.name, epoch, commit }),
                   one.to,
                 );
               }
@@ -265,7 +268,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
               const at = disk.state?.committed ?? 0;
               if ([...after.values()].includes(at)) continue;
               const { commit = '' } = computeWalletState(wallet, disk.statements).epochs.get(at) ?? {};
-              const { previous } = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, commit);
+              const { previous } = parseNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, commit);
               expect(after.get(previous) ?? at, `what follows ${previous}`).toBe(at);
               after.set(previous, at);
             }

@@ -1,9 +1,12 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares/share-version-state.ts';
+import type { PublishedShareStatusStatement, Wallet } from '../../../src/wallet/shares/share-version-state.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
-import { mergeSignedStatements, addSignedStatements } from '../../../src/wallet/shares/merge-signed-statements.ts';
+import {
+  mergeShareStatusStatements,
+  addShareStatusStatements,
+} from '../../../src/wallet/shares/merge-share-status-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { MpcNode, MpcNodeLocalState } from '../../../src/wallet/shares/mpc-node-types.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
@@ -11,16 +14,16 @@ import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import {
   parseSignedNodeStatement,
   type SignedNodeStatement,
-} from '../../../src/wallet/shares/signed-node-statement.ts';
+} from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 
 /** What survives a crash of one node. */
 export interface Disk {
   /** As quorate.yaml describes it there. */
   wallet: Wallet;
   state: MpcNodeLocalState | undefined;
-  record?: readonly PublishedEpochStatement[];
+  record?: readonly PublishedShareStatusStatement[];
   envelopes: readonly SignedNodeStatement[];
-  statements: readonly PublishedEpochStatement[];
+  statements: readonly PublishedShareStatusStatement[];
   keys: Map<number, string>;
 }
 
@@ -143,7 +146,11 @@ export async function committedDisk(): Promise<Disk> {
 
 /** Carries what one store knows to another, as an operator does. */
 export function relay(from: Disk, to: Disk): void {
-  to.statements = addSignedStatements(to.wallet, to.statements, mergeSignedStatements(to.wallet, from.statements));
+  to.statements = addShareStatusStatements(
+    to.wallet,
+    to.statements,
+    mergeShareStatusStatements(to.wallet, from.statements),
+  );
 }
 
 export function nodeOver(
@@ -181,7 +188,7 @@ export function nodeOver(
       statements: () => Promise.resolve(disk.statements),
       publish: (statements) =>
         lasting(() => {
-          disk.statements = addSignedStatements(disk.wallet, disk.statements, statements);
+          disk.statements = addShareStatusStatements(disk.wallet, disk.statements, statements);
         }),
     },
     state: {

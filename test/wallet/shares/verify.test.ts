@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { syncSignedStatements } from '../../../src/wallet/shares/sync-signed-statements.ts';
+import { syncShareStatusStatements } from '../../../src/wallet/shares/sync-share-status-statements.ts';
 import {
   type CommitmentChecker,
   type MpcNodeKvStoreContents,
@@ -90,7 +90,7 @@ describe('verifying a wallet', () => {
     await settle();
     const asOperator = () => stores().map((one) => ({ ...one, envelopes: new QuorateError('denied', 'no') }));
     south.disk.statements = [];
-    await syncSignedStatements(
+    await syncShareStatusStatements(
       wallet,
       all.map(({ over }) => ({ node: over().name, store: over().store })),
     );

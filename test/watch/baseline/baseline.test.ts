@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { UsageBaseline } from '../../../src/watch/baseline/baseline.ts';
-import type { RequestSpike } from '../../../src/watch/baseline/population-baseline.ts';
+import type { RequestSpike } from '../../../src/watch/baseline/cross-identity-baseline.ts';
 import { type Call, DAY, HOUR, START, traffic, type TrafficOptions } from './traffic.ts';
 
 const SITE = { nodes: 100, roles: 30 };

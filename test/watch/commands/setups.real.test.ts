@@ -1,7 +1,7 @@
 import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { writeSetupAnnouncement } from '../../../src/vault/setup/setup-announcements.ts';
+import { writeExpectedConfigChanges } from '../../../src/vault/setup/expected-config-changes.ts';
 import { BUILD } from '../../support/access.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
@@ -33,7 +33,7 @@ describe(`what a setup leaves word of, on ${SERVER}`, () => {
       const found = await foundIn(
         live,
         async () => {
-          const missing = await writeSetupAnnouncement(join(folder, 'records'), sessionAt(live, admin), {
+          const missing = await writeExpectedConfigChanges(join(folder, 'records'), sessionAt(live, admin), {
             command,
             paths: [PATH, OTHERS, TWICE],
           });
@@ -56,7 +56,7 @@ describe(`what a setup leaves word of, on ${SERVER}`, () => {
       const found = await foundIn(
         live,
         async () => {
-          await writeSetupAnnouncement(records, sessionAt(live, admin), { command, paths: [PATH] });
+          await writeExpectedConfigChanges(records, sessionAt(live, admin), { command, paths: [PATH] });
           const [name = ''] = await readdir(join(records, 'setups'));
           const said = JSON.parse(await readFile(join(records, 'setups', name), 'utf8')) as object;
           // Without the server nobody can tell what its log has in place of a login.
@@ -77,7 +77,7 @@ describe(`what a setup leaves word of, on ${SERVER}`, () => {
       const found = await foundIn(
         live,
         async () => {
-          await writeSetupAnnouncement(join(folder, 'records'), sessionAt(live, admin), {
+          await writeExpectedConfigChanges(join(folder, 'records'), sessionAt(live, admin), {
             command,
             paths: [PATH],
           });
@@ -97,7 +97,7 @@ describe(`what a setup leaves word of, on ${SERVER}`, () => {
       const token = await addUser(live, 'bob', 'path "sys/policies/*" { capabilities = ["update"] }');
       const folder = await temporaryFolder();
       await mkdir(join(folder, 'records'));
-      const missing = await writeSetupAnnouncement(join(folder, 'records'), sessionAt(live, token), {
+      const missing = await writeExpectedConfigChanges(join(folder, 'records'), sessionAt(live, token), {
         command,
         paths: [PATH],
       });

@@ -7,7 +7,13 @@ const TICKET_SETUP_TEMPLATE = 'remote-custodians';
 
 /** `quorate ceremony new KIND`: writes the script template of a kind, for editing. */
 export const command = defineCommand({
-  arguments: [{ name: 'KIND', description: 'a ceremony type from `quorate ceremony list`, or "remote-custodians" for a script that prepares a cluster for remote custodians' }],
+  arguments: [
+    {
+      name: 'KIND',
+      description:
+        'a ceremony type from `quorate ceremony list`, or "remote-custodians" for a script that prepares a cluster for remote custodians',
+    },
+  ],
   options: {
     output: { value: 'FILE', short: 'o', description: 'the new file (default: KIND.yaml); never overwrites' },
   },

@@ -48,7 +48,8 @@ const options = {
       "the ceremony's invitations folder, from which quorate learns the operation in progress; the token can submit a share only to that operation",
   },
   bind: {
-    description: "let the Vault tokens already issued to custodians submit shares in the ceremony's current step (needs --remote)",
+    description:
+      "let the Vault tokens already issued to custodians submit shares in the ceremony's current step (needs --remote)",
   },
   end: { description: "issue no token; revoke all custodians' Vault tokens (tickets) for this ceremony" },
 } as const;

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { apiCall } from '../../../vault/api/commands.ts';
+import { apiCall } from '../../../vault/api/node-vault-commands.ts';
 import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';

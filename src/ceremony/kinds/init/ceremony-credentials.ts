@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
-import { apiCall, writePath } from '../../../vault/api/commands.ts';
+import { apiCall, writePath } from '../../../vault/api/node-vault-commands.ts';
 import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
 import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
@@ -91,9 +91,13 @@ async function loginOnce(
   try {
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       passwordCache.forget();
-      return new QuorateError('no-way-back', `the test login with the new credentials for later ceremonies failed (${status})`, {
-        hint: 'Check that the `first-writes` list in the ceremony script enables the auth method. The root token was not revoked.',
-      });
+      return new QuorateError(
+        'no-way-back',
+        `the test login with the new credentials for later ceremonies failed (${status})`,
+        {
+          hint: 'Check that the `first-writes` list in the ceremony script enables the auth method. The root token was not revoked.',
+        },
+      );
     });
     const root = policies.includes('root');
     try {

@@ -1,5 +1,5 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readPath } from '../../../vault/api/commands.ts';
+import { readPath } from '../../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../../vault/responses/parse.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';

@@ -1,4 +1,4 @@
-import { apiCall } from '../../../vault/api/commands.ts';
+import { apiCall } from '../../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';

@@ -137,7 +137,9 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
           );
         }
         if (leader !== undefined && others.length > 0 && Date.now() > nextStepDownAt) {
-          run.people.say(`  ${leader.peer.name} became the active node again but still uses the old seal; asking it to step down again`);
+          run.people.say(
+            `  ${leader.peer.name} became the active node again but still uses the old seal; asking it to step down again`,
+          );
           await stepDownActiveNode(run, () => areKeysMigrated(run, script));
           nextStepDownAt = Date.now() + STEP_DOWN_TIMEOUT_MS;
         }

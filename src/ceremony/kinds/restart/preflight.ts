@@ -1,4 +1,4 @@
-import { endpointPath } from '../../../vault/api/commands.ts';
+import { endpointPath } from '../../../vault/api/node-vault-commands.ts';
 import { compareVersions, isVersionOlderThan } from '../../../vault/cluster/server-product.ts';
 import type { PolicyRule } from '../../../vault/setup/resource.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, EXIT, isNoResponseError, QuorateError } from '../../../core/errors.ts';
 import { writeNewFile } from '../../../core/files/files.ts';
-import { writePath } from '../../../vault/api/commands.ts';
+import { writePath } from '../../../vault/api/node-vault-commands.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
 import { isFailedCheckOverridden } from '../../preflight/findings.ts';
@@ -30,7 +30,7 @@ import { TEMPORARY_SERVER_CHECK_CODE, withSnapshotOnTemporaryServer } from '../.
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
-import { readCeremonyLockTimestamp } from '../restore/lock-timestamp.ts';
+import { readCeremonyLockTimestamp } from '../restore/read-ceremony-lock-time.ts';
 import {
   isRestorePending,
   isSnapshotRestored,

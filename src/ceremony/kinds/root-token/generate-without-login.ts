@@ -13,7 +13,7 @@ import {
 import { readCeremonyLock, isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { applyRootTokenPlan, isRootTokenPlanApplied } from '../../plan/apply-root-token-plan.ts';
 import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
-import { getStartedKeyOperationNonce } from '../../quorum/started-key-operations.ts';
+import { getStartedKeyOperationNonce } from '../../quorum/start-rekey-or-generate-root.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
 import {
@@ -184,7 +184,12 @@ async function releaseLock(run: CeremonyContext, session: PeerSession): Promise<
 async function assertPlanMatchesServer(run: CeremonyContext, session: PeerSession, plan: RootTokenPlan): Promise<void> {
   const mismatch = await comparePlanWithServer(run, session, plan);
   if (mismatch === undefined || isFailedCheckOverridden(run, 'plan')) return;
-  if (!(await run.people.acceptException("The server's state is not as the ceremony script's planned changes expect.", 'go on'))) {
+  if (
+    !(await run.people.acceptException(
+      "The server's state is not as the ceremony script's planned changes expect.",
+      'go on',
+    ))
+  ) {
     throw planMismatchError(mismatch);
   }
   await run.record({

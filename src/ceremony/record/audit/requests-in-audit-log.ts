@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type AuditEntry, isRefusedRequest, formatClientName } from '../../../vault/audit/entry.ts';
 import { isRecord } from '../../../vault/responses/field-reader.ts';
-import { AuditedKeyOperationTracker } from './key-operation-tracker.ts';
+import { AuditedKeyOperationTracker } from './rekey-and-generate-root-tracker.ts';
 
 /** Ceremonies write their nonce to this entry. Vault 1 does not log the rotation's own requests. */
 const LOCK_ENTRY_NAME = 'ceremony-lock';

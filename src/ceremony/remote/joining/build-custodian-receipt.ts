@@ -5,7 +5,7 @@ import type { Roster } from '../../roster/schema.ts';
 import { fingerprintShare, type Share } from '../../shares/share.ts';
 import { hashCeremonyInvitation, hashCeremonyScriptInInvitation } from '../invitation.ts';
 import type { CustodianReceiptBody } from '../custodian-receipt.ts';
-import type { CustodianTask } from '../custodian-task.ts';
+import type { CustodianTask } from '../action-requested-from-custodian.ts';
 import type { ShareSubmissionResponses } from './submit-share.ts';
 import type { InvitationContext } from './verify-cluster.ts';
 import { sha256 } from '../../record/line-format.ts';

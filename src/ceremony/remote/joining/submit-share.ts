@@ -7,12 +7,12 @@ import type {
   QuorumOperationResult,
   QuorumOperation,
 } from '../../quorum/share-submission-types.ts';
-import { ServerKeyOperation } from '../../quorum/key-operation-client.ts';
+import { RekeyOrGenerateRootClient } from '../../quorum/rekey-and-generate-root-client.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
 import { createActiveNodeClientForNamespace } from '../../unseal/select-peers.ts';
-import type { CustodianReceiptBody, PeerResponseToSubmittedShare } from '../custodian-receipt.ts';
-import type { CustodianTask } from '../custodian-task.ts';
+import type { CustodianReceiptBody, VaultResponseToSubmittedShare } from '../custodian-receipt.ts';
+import type { CustodianTask } from '../action-requested-from-custodian.ts';
 import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
 
 /** The reason in a receipt for a peer that needs no share. */
@@ -66,7 +66,7 @@ function toReceiptResponse(
   { peer, request }: QuorumOperation,
   response: ShareSubmissionResponse,
   nonce: string,
-): PeerResponseToSubmittedShare {
+): VaultResponseToSubmittedShare {
   const base = { peer, request, ...(nonce === '' ? {} : { nonce }) };
   switch (response.kind) {
     case 'counted':
@@ -88,10 +88,10 @@ function toReceiptResponse(
 function openServerOperation(
   session: PeerSession,
   task: Exclude<CustodianTask, { give: 'unseal' | 'nothing' | 'proof' | 'backup-piece' }>,
-): Promise<ServerKeyOperation> {
+): Promise<RekeyOrGenerateRootClient> {
   const { give: taskKind, nonce } = task;
   const purpose = taskKind === 'root-token' ? 'generate-root' : task.purpose;
-  return ServerKeyOperation.on(session, purpose, { nonce, verifies: taskKind === 'verification' });
+  return RekeyOrGenerateRootClient.on(session, purpose, { nonce, verifies: taskKind === 'verification' });
 }
 
 function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omit<ShareSubmissionResponses, 'said'> {
@@ -160,7 +160,7 @@ async function unsealOne(
   peer: Peer,
   share: Share,
   sealFailures: QuorateError[],
-): Promise<PeerResponseToSubmittedShare> {
+): Promise<VaultResponseToSubmittedShare> {
   const refused = { peer: peer.name, request: `POST ${peer.unsealPath}`, answer: 'refused' } as const;
   let seal: SealStatus;
   try {
@@ -187,7 +187,7 @@ function createUnconfirmedError(peer: string, why: string): QuorateError {
   });
 }
 
-function createUnclearResponse(peer: string, request: string, why: string): PeerResponseToSubmittedShare {
+function createUnclearResponse(peer: string, request: string, why: string): VaultResponseToSubmittedShare {
   return { peer, request, answer: 'unclear', why: truncateReason(why) };
 }
 

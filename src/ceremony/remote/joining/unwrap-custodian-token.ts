@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
-import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
+import { apiCall, endpointPath } from '../../../vault/api/node-vault-commands.ts';
 import type { Peer, VaultResponse } from '../../../vault/cluster/peer.ts';
 import { toResponseError, isWrappingTokenRejected } from '../../../vault/responses/errors.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';

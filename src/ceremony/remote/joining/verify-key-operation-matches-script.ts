@@ -1,5 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { apiCall } from '../../../vault/api/commands.ts';
+import { apiCall } from '../../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { withActivePeerSession } from '../../cluster/active-node.ts';
 import { listCeremonyScriptCustodians } from '../../engine/load-ceremony-script.ts';
@@ -7,7 +7,7 @@ import { readRootGenerationStatus } from '../../root-generation/attempt.ts';
 import { RotationOperation } from '../../rotation/rotation-api.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { describePeerState, type PeerStatus } from '../../cluster/peer-status.ts';
-import type { CustodianTask } from '../custodian-task.ts';
+import type { CustodianTask } from '../action-requested-from-custodian.ts';
 import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
 
 /**

@@ -7,7 +7,7 @@ import {
   parseApiPathPattern,
   fillApiPathPattern,
   parsePolicyRulePath,
-  formatPlaceholderPath,
+  replacePlaceholdersWithEllipsis,
 } from '../path-patterns.ts';
 import {
   mergeEscalationChains,
@@ -155,7 +155,7 @@ function findStep(
     const rule = evaluator.allowsRequest(editor, path, bits, parameters);
     if (rule === undefined) continue;
     return {
-      text: `${bits === CAPABILITY_BITS.delete ? 'deletes' : 'writes'} ${formatPlaceholderPath(path)}, which ${effect}`,
+      text: `${bits === CAPABILITY_BITS.delete ? 'deletes' : 'writes'} ${replacePlaceholdersWithEllipsis(path)}, which ${effect}`,
       rule,
     };
   }

@@ -9,19 +9,19 @@ import {
 } from '../cluster-model.ts';
 import {
   type RemovablePolicyAttachment,
-  buildLinkToEntityPolicies,
-  buildLinkToOneEntityPolicy,
-  buildLinkToParentGroup,
-  buildLinkToGroupPolicy,
-  buildLinkToGroup,
-  buildLinkToRolePolicies,
-  buildLinkToDefaultPolicy,
-  buildLinkToEntity,
-  buildLinkToOneRolePolicy,
-  buildLinkToAliasMetadata,
-  buildLinkToGroupMetadata,
-  buildLinkToPolicy,
-  buildLinkToDirectoryGroup,
+  describeAllEntityPoliciesRemoval,
+  describeSingleEntityPolicyRemoval,
+  describeParentGroupRemoval,
+  describeGroupPolicyRemoval,
+  describeGroupMembershipRemoval,
+  describeAllRolePoliciesRemoval,
+  describeDefaultPolicyRemoval,
+  describeEntityRemoval,
+  describeSingleRolePolicyRemoval,
+  describeAliasMetadataRemoval,
+  describeGroupMetadataRemoval,
+  describePolicyDeletion,
+  describeDirectoryGroupRemoval,
   type NamespacedGroup,
 } from './policy-removal-requests.ts';
 
@@ -46,7 +46,7 @@ export function listPolicyAttachmentRoutes(
   const login =
     role === undefined || resolvedEntity === undefined
       ? []
-      : [buildLinkToEntity(role, resolvedEntity.namespace, resolvedEntity.entity)];
+      : [describeEntityRemoval(role, resolvedEntity.namespace, resolvedEntity.entity)];
   const memberships = listMemberships(model, credential, login);
   const toPolicy = (
     kind: 'token' | 'identity',
@@ -56,15 +56,15 @@ export function listPolicyAttachmentRoutes(
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
-      links: [buildLinkToPolicy(model, key), ...links],
+      links: [describePolicyDeletion(model, key), ...links],
     }));
   const identityChains = (key: NamespacedPolicyName): readonly (readonly RemovablePolicyAttachment[])[] => [
     ...(resolvedEntity !== undefined &&
     buildNamespacedPolicyNames(resolvedEntity.namespace, resolvedEntity.entity.policies).includes(key)
       ? [
           [
-            buildLinkToOneEntityPolicy(resolvedEntity.namespace, resolvedEntity.entity, key),
-            buildLinkToEntityPolicies(resolvedEntity.namespace, resolvedEntity.entity),
+            describeSingleEntityPolicyRemoval(resolvedEntity.namespace, resolvedEntity.entity, key),
+            describeAllEntityPoliciesRemoval(resolvedEntity.namespace, resolvedEntity.entity),
             ...login,
           ],
         ]
@@ -73,7 +73,7 @@ export function listPolicyAttachmentRoutes(
       .filter(({ namespacedGroup }) =>
         buildNamespacedPolicyNames(namespacedGroup.namespace, namespacedGroup.group.policies).includes(key),
       )
-      .map(({ namespacedGroup, links }) => [buildLinkToGroupPolicy(namespacedGroup, key), ...links]),
+      .map(({ namespacedGroup, links }) => [describeGroupPolicyRemoval(namespacedGroup, key), ...links]),
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
@@ -88,12 +88,12 @@ export function listPolicyAttachmentRoutes(
     ...memberships.map(({ namespacedGroup, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: namespacedGroup.group.id,
-      links: [...links, buildLinkToGroupMetadata(namespacedGroup)],
+      links: [...links, describeGroupMetadataRemoval(namespacedGroup)],
     })),
     ...resolvedEntity.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
-      links: [buildLinkToAliasMetadata(resolvedEntity.namespace, alias)],
+      links: [describeAliasMetadataRemoval(resolvedEntity.namespace, alias)],
     })),
   ];
 }
@@ -121,7 +121,7 @@ function listMemberships(
       .flatMap((parent) =>
         listWithAncestors(
           parent,
-          [buildLinkToParentGroup(namespacedGroup, parent), ...links],
+          [describeParentGroupRemoval(namespacedGroup, parent), ...links],
           [...descendants, namespacedGroup],
         ),
       ),
@@ -131,7 +131,7 @@ function listMemberships(
     ...model.groups.filter((namespacedGroup) => namespacedGroup.group.id === group),
   ];
   return direct.flatMap((namespacedGroup) =>
-    listWithAncestors(namespacedGroup, [buildLinkToGroup(model, namespacedGroup), ...login], []),
+    listWithAncestors(namespacedGroup, [describeGroupMembershipRemoval(model, namespacedGroup), ...login], []),
   );
 }
 
@@ -145,13 +145,15 @@ function listRoleChains(
     links: readonly RemovablePolicyAttachment[],
   ): readonly (readonly RemovablePolicyAttachment[])[] =>
     buildNamespacedPolicyNames(source.namespace, source.policies).includes(key)
-      ? [[buildLinkToOneRolePolicy(source, key), buildLinkToRolePolicies(source), ...links]]
+      ? [[describeSingleRolePolicyRemoval(source, key), describeAllRolePoliciesRemoval(source), ...links]]
       : [];
   return [
     ...chainsFrom(role, []),
-    ...listDirectoryGroups(model, role).flatMap((group) => chainsFrom(group, [buildLinkToDirectoryGroup(role, group)])),
+    ...listDirectoryGroups(model, role).flatMap((group) =>
+      chainsFrom(group, [describeDirectoryGroupRemoval(role, group)]),
+    ),
     ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
-      ? [[buildLinkToDefaultPolicy(role)]]
+      ? [[describeDefaultPolicyRemoval(role)]]
       : []),
   ];
 }

@@ -80,7 +80,7 @@ function listAliasEdits(
   ]);
 }
 
-export function buildLinkToPolicy(
+export function describePolicyDeletion(
   { export: { flavour } }: ClusterAccessModel,
   key: NamespacedPolicyName,
 ): RemovablePolicyAttachment {
@@ -96,7 +96,7 @@ export function buildLinkToPolicy(
   return { id: `policy ${key}`, effect: `removes policy ${name}`, listRequests };
 }
 
-export function buildLinkToGroupPolicy(
+export function describeGroupPolicyRemoval(
   { group, namespace }: NamespacedGroup,
   key: NamespacedPolicyName,
 ): RemovablePolicyAttachment {
@@ -107,7 +107,7 @@ export function buildLinkToGroupPolicy(
   };
 }
 
-export function buildLinkToParentGroup(
+export function describeParentGroupRemoval(
   member: NamespacedGroup,
   { group, namespace }: NamespacedGroup,
 ): RemovablePolicyAttachment {
@@ -121,7 +121,7 @@ export function buildLinkToParentGroup(
   };
 }
 
-export function buildLinkToGroup(
+export function describeGroupMembershipRemoval(
   model: ClusterAccessModel,
   { group, namespace }: NamespacedGroup,
 ): RemovablePolicyAttachment {
@@ -148,7 +148,7 @@ export function buildLinkToGroup(
 }
 
 /** Builds the link to a group's name and metadata. A templated rule that reads them is dropped if they are missing. */
-export function buildLinkToGroupMetadata({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
+export function describeGroupMetadataRemoval({ group, namespace }: NamespacedGroup): RemovablePolicyAttachment {
   return {
     id: `group-values ${group.id}`,
     effect: `changes the name or metadata of group ${group.name} that policy templates read`,
@@ -156,7 +156,7 @@ export function buildLinkToGroupMetadata({ group, namespace }: NamespacedGroup):
   };
 }
 
-export function buildLinkToAliasMetadata(namespace: string, alias: Alias): RemovablePolicyAttachment {
+export function describeAliasMetadataRemoval(namespace: string, alias: Alias): RemovablePolicyAttachment {
   return {
     id: `alias-values ${alias.id}`,
     effect: `changes the name or metadata of alias ${alias.name} that policy templates read`,
@@ -164,7 +164,7 @@ export function buildLinkToAliasMetadata(namespace: string, alias: Alias): Remov
   };
 }
 
-export function buildLinkToOneEntityPolicy(
+export function describeSingleEntityPolicyRemoval(
   namespace: string,
   entity: ExportedEntity,
   key: NamespacedPolicyName,
@@ -179,7 +179,7 @@ export function buildLinkToOneEntityPolicy(
 /**
  * Builds the link to all of an entity's policies. A merge drops them, and keeps the source entity's tokens and groups.
  */
-export function buildLinkToEntityPolicies(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
+export function describeAllEntityPoliciesRemoval(namespace: string, entity: ExportedEntity): RemovablePolicyAttachment {
   return {
     id: `entity-policies ${entity.id}`,
     effect: `removes the policies of entity ${entity.name}`,
@@ -191,7 +191,7 @@ export function buildLinkToEntityPolicies(namespace: string, entity: ExportedEnt
  * Builds the link from a role's login to its entity. Without it, the next login creates an entity without policies or
  * groups.
  */
-export function buildLinkToEntity(
+export function describeEntityRemoval(
   role: NamespacedRole,
   namespace: string,
   entity: ExportedEntity,
@@ -217,7 +217,10 @@ export function buildLinkToEntity(
   };
 }
 
-export function buildLinkToOneRolePolicy(role: NamespacedRole, key: NamespacedPolicyName): RemovablePolicyAttachment {
+export function describeSingleRolePolicyRemoval(
+  role: NamespacedRole,
+  key: NamespacedPolicyName,
+): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => [
     writeRequest(path, ...POLICY_PARAMETERS),
@@ -233,7 +236,7 @@ export function buildLinkToOneRolePolicy(role: NamespacedRole, key: NamespacedPo
 /**
  * Builds the link to all of a role's policies. A directory user can still log in after their entry in Vault is deleted.
  */
-export function buildLinkToRolePolicies(role: NamespacedRole): RemovablePolicyAttachment {
+export function describeAllRolePoliciesRemoval(role: NamespacedRole): RemovablePolicyAttachment {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => {
     if (role.type === 'approle') return [deleteRequest(`${path}/policies`)];
@@ -242,7 +245,7 @@ export function buildLinkToRolePolicies(role: NamespacedRole): RemovablePolicyAt
   return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
 }
 
-export function buildLinkToDirectoryGroup(user: NamespacedRole, group: NamespacedRole): RemovablePolicyAttachment {
+export function describeDirectoryGroupRemoval(user: NamespacedRole, group: NamespacedRole): RemovablePolicyAttachment {
   return {
     id: `user-group ${getRoleApiPath(user)} ${group.name}`,
     effect: `removes ${user.name} from group ${group.name}`,
@@ -250,7 +253,7 @@ export function buildLinkToDirectoryGroup(user: NamespacedRole, group: Namespace
   };
 }
 
-export function buildLinkToDefaultPolicy(role: NamespacedRole): RemovablePolicyAttachment {
+export function describeDefaultPolicyRemoval(role: NamespacedRole): RemovablePolicyAttachment {
   const path = DIRECTORY_AUTH_TYPES.has(role.type) ? `${role.namespace}auth/${role.mount}config` : getRoleApiPath(role);
   return {
     id: `role-default ${path}`,

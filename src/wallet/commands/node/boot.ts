@@ -20,7 +20,7 @@ import {
   nodeOptions,
   type MpcNodeOptionValues,
   type OpenedNodeKeys,
-  openNodeKeys,
+  loadMpcNodePrivateKeys,
   connectToNodeKvStore,
   getShareLocation,
   walletOptions,
@@ -145,7 +145,7 @@ function createBootAttempt(
   let node: MpcNode | undefined;
   const attemptBoot = async (): Promise<NodeBootResult> => {
     if (keys === undefined) {
-      keys = await openNodeKeys(context, loadedWallet, values, { reading: true });
+      keys = await loadMpcNodePrivateKeys(context, loadedWallet, values, { reading: true });
       const { absent } = keys.keys.signer;
       if (absent !== undefined)
         context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
@@ -246,10 +246,10 @@ async function readMissingStateOptions(
   const file = values.acknowledgements;
   if (file === undefined) return { firstBoot: values['first-boot'] === true };
   const text = await readTextFile(resolve(context.cwd, file), 64 << 20);
-  const { publishedEpochStatementSchema } = await import('../../shares/share-version-state.ts');
+  const { publishedShareStatusStatementSchema } = await import('../../shares/share-version-state.ts');
   const schema = v.strictObject({
     wallet: v.literal(wallet),
-    stores: v.record(v.string(), v.array(publishedEpochStatementSchema)),
+    stores: v.record(v.string(), v.array(publishedShareStatusStatementSchema)),
   });
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {

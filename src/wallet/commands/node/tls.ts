@@ -13,7 +13,7 @@ import {
   resolveNodeName,
   nodeOptions,
   type MpcNodeOptionValues,
-  openNodeKeys,
+  loadMpcNodePrivateKeys,
   getShareLocation,
   walletOptions,
 } from '../../cli/load-wallet.ts';
@@ -79,7 +79,7 @@ export const command = defineCommand({
     const secretOutput = output === STANDARD_OUTPUT ? await context.secretOutput() : undefined;
     secretOutput?.refuseTerminal();
     const issueCertificate = await prepareTlsIssuer(context, loadedWallet, node, output ?? '');
-    const { keys, close } = await openNodeKeys(context, loadedWallet, values);
+    const { keys, close } = await loadMpcNodePrivateKeys(context, loadedWallet, values);
     try {
       const issued = await issueCertificate(keys.signer);
       if (issued instanceof Secret) {
@@ -137,7 +137,7 @@ async function createRoot(
   if (!names.every(isHostName)) throw new QuorateError('usage', '--name takes a host name in lower case');
   const node = resolveNodeName(context, values.node);
   getShareLocation(loadedWallet, node);
-  const { keys, close } = await openNodeKeys(context, loadedWallet, values);
+  const { keys, close } = await loadMpcNodePrivateKeys(context, loadedWallet, values);
   try {
     const tlsRoot = await createNodeRootCertificate(loadedWallet.wallet.name, node, keys.signer, names);
     context.output.result({ wallet: loadedWallet.wallet.name, node, tlsRoot }, () => [

@@ -5,8 +5,8 @@ import { regionNameSchema } from '../../../config/wallet-backup.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { ensureBackupCopies } from '../../backup/backup-copies.ts';
-import { readCommittedEpoch } from '../../shares/node-state.ts';
-import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
+import { readCommittedShareEpoch } from '../../shares/node-state.ts';
+import { publishBackupReport } from '../../shares/confirm-new-and-retire-old-shares.ts';
 import {
   loadBackupPlan,
   nodeCommandOptions,
@@ -62,7 +62,7 @@ export const command = defineCommand({
       const result = await ensureBackupCopies(
         loadedWallet.wallet,
         node,
-        (await readCommittedEpoch(loadedWallet.wallet, node)).current,
+        (await readCommittedShareEpoch(loadedWallet.wallet, node)).current,
         plan,
       );
       await publishBackupReport(node, result.report);

@@ -5,9 +5,12 @@ import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { mayContainSecret } from '../../../core/secret-detection.ts';
 import { manualConfirmationSchema, type Wallet } from '../../shares/share-version-state.ts';
-import { readCommittedEpoch } from '../../shares/node-state.ts';
+import { readCommittedShareEpoch } from '../../shares/node-state.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
-import { confirmEpoch, type TestSignatureOrManualConfirmation } from '../../shares/confirm-and-retire-epochs.ts';
+import {
+  confirmNewSharesWork,
+  type EvidenceThatNewSharesWork,
+} from '../../shares/confirm-new-and-retire-old-shares.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
 import {
   parseWaitDeadline,
@@ -69,7 +72,7 @@ export const command = defineCommand({
     const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
     const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     if (confirmation === undefined) return showState(context, loadedWallet.wallet, node);
-    const confirmed = await confirmEpoch(loadedWallet.wallet, node, confirmation, epoch);
+    const confirmed = await confirmNewSharesWork(loadedWallet.wallet, node, confirmation, epoch);
     const { evidence } = confirmed;
     const evidenceDescription =
       evidence.type === 'signature'
@@ -83,7 +86,7 @@ export const command = defineCommand({
   },
 });
 
-function parseConfirmationOptions(values: OptionValues<typeof options>): TestSignatureOrManualConfirmation | undefined {
+function parseConfirmationOptions(values: OptionValues<typeof options>): EvidenceThatNewSharesWork | undefined {
   const { signature, as: by, reason } = values;
   if (values['without-evidence'] !== true) {
     if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason require --without-evidence');
@@ -118,7 +121,7 @@ function parseConfirmationOptions(values: OptionValues<typeof options>): TestSig
 
 /** Shows the confirmation state, but not the challenge: only a program that booted with the new share may see it. */
 async function showState(context: CommandContext, wallet: Wallet, node: MpcNode): Promise<undefined> {
-  const { current } = await readCommittedEpoch(wallet, node);
+  const { current } = await readCommittedShareEpoch(wallet, node);
   const confirmed = current.confirmed.has(node.name);
   const nextStep =
     'Start every node\'s program with quorate node boot, which gives it the new key share and a "challenge" value. ' +

@@ -4,7 +4,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
 import { ensureSigningKeyFile, openNodeStateFile } from '../../shares/node-key-files.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
-import { isWalletName } from '../../shares/signed-node-statement.ts';
+import { isWalletName } from '../../shares/sign-and-parse-status-statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { hsmTokenOptions } from '../../../hsm/cli/open-session.ts';
 import { hsmPinOptions, type HsmPinOptionValues } from '../../../hsm/cli/pin-options.ts';

@@ -2,8 +2,12 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
-import { type WalletStatusWarning, computeWalletStatus, describeMissingCommit } from '../../shares/status.ts';
+import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
+import {
+  type WalletStatusWarning,
+  computeWalletStatus,
+  describeWalletWithoutCommittedShares,
+} from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import {
   getExitStatusForKvStoreErrors,
@@ -53,7 +57,7 @@ export const command = defineCommand({
     const summariseWallet = async (name: string): Promise<WalletSummary> => {
       const loadedWallet = await loadConfiguredWallet(context, name, values);
       const { reached, shared } = await connectToNodeKvStores(context, loadedWallet, getSession);
-      const collected = await collectSignedStatements(loadedWallet.wallet, reached);
+      const collected = await collectShareStatusStatements(loadedWallet.wallet, reached);
       const { statements, storeErrors } = collected;
       const anomalies = findKvStoreAnomalies(loadedWallet.wallet, collected);
       const { committed, next, settled, advice } = computeWalletStatus(
@@ -114,7 +118,7 @@ function describeWalletState({ away, next, settled, committed, advice }: WalletS
       : settled || advice.length > 0
         ? advice.map((code) => ADVICE_LABELS[code]).join('; ') || 'all nodes agree'
         : committed === 0
-          ? describeMissingCommit(away.length > 0)
+          ? describeWalletWithoutCommittedShares(away.length > 0)
           : 'not all nodes use the current key shares yet';
   return away.length === 0 ? state : `${state}; not read: ${away.join(', ')}`;
 }

@@ -3,7 +3,7 @@ import { EXIT, type ExitStatus, isQuorateError } from '../../../core/errors.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { createKvShareStore } from '../../shares/kv-store.ts';
-import type { MpcNodeKvStoreConnection } from '../../shares/sync-signed-statements.ts';
+import type { MpcNodeKvStoreConnection } from '../../shares/sync-share-status-statements.ts';
 import {
   fetchSessionClusterId,
   type WalletWithConfig,

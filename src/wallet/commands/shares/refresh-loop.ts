@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/share-version-state.ts';
+import { isShareLost, type PublishedShareStatusStatement, type Wallet } from '../../shares/share-version-state.ts';
 import { readNodeWalletState } from '../../shares/node-state.ts';
 import {
   type RefreshStepResult,
@@ -16,7 +16,7 @@ import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';
 import { listNodesKeepingPreviousShare } from '../../shares/share-retirement-checks.ts';
-import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
+import { publishBackupReport } from '../../shares/confirm-new-and-retire-old-shares.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;
 const MAX_POLL_INTERVAL_MS = 2000;
@@ -162,8 +162,9 @@ export function watchKvStoreChanges({ store, ...node }: MpcNode): {
   readonly node: MpcNode;
   readonly changed: () => Promise<boolean>;
 } {
-  let lastRead: readonly PublishedEpochStatement[] = [];
-  const statements = async (): Promise<readonly PublishedEpochStatement[]> => (lastRead = await store.statements());
+  let lastRead: readonly PublishedShareStatusStatement[] = [];
+  const statements = async (): Promise<readonly PublishedShareStatusStatement[]> =>
+    (lastRead = await store.statements());
   return {
     node: { ...node, store: { ...store, statements } },
     changed: async () => !isDeepStrictEqual(lastRead, await store.statements()),

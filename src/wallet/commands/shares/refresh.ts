@@ -7,13 +7,13 @@ import { abandonRefreshOrLostShare } from '../../shares/abandon-refresh.ts';
 import { isVerifiableScheme } from '../../shares/feldman-commitment.ts';
 import {
   hasRefreshFailed,
-  type PublishedEpochStatement,
+  type PublishedShareStatusStatement,
   computeWalletState,
   type Wallet,
 } from '../../shares/share-version-state.ts';
-import { mergeSignedStatements } from '../../shares/merge-signed-statements.ts';
-import { republishCommitRecord } from '../../shares/node-state.ts';
-import { syncSignedStatements } from '../../shares/sync-signed-statements.ts';
+import { mergeShareStatusStatements } from '../../shares/merge-share-status-statements.ts';
+import { republishShareCommitRecord } from '../../shares/node-state.ts';
+import { syncShareStatusStatements } from '../../shares/sync-share-status-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
@@ -79,7 +79,7 @@ export const command = defineCommand({
     const done: string[] = [];
     if (values.republish === true) {
       context.output.say(
-        `republished the nodes' signed approval of key share epoch ${await republishCommitRecord(loadedWallet.wallet, node)}`,
+        `republished the nodes' signed approval of key share epoch ${await republishShareCommitRecord(loadedWallet.wallet, node)}`,
       );
     }
     if (values.abandon !== undefined) {
@@ -105,15 +105,15 @@ async function copyStatements(
   const { wallet } = loadedWallet;
   const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
   const check = verifyStagedEpochs(context, wallet);
-  let previousStatements: readonly PublishedEpochStatement[] | undefined;
+  let previousStatements: readonly PublishedShareStatusStatement[] | undefined;
   // An unread KV store may hold the latest commit record, so each store's first successful read counts towards the
   // starting epoch. Until a store has been read, its error prevents a successful exit.
-  let firstReads = new Map<string, readonly PublishedEpochStatement[]>();
+  let firstReads = new Map<string, readonly PublishedShareStatusStatement[]>();
   for (let intervalMs = INITIAL_POLL_INTERVAL_MS; ; intervalMs = nextPollInterval(intervalMs)) {
-    const collected = await syncSignedStatements(wallet, reached, check);
+    const collected = await syncShareStatusStatements(wallet, reached, check);
     const status = computeWalletStatus(wallet, computeWalletState(wallet, collected.statements));
     firstReads = new Map([...collected.lists, ...firstReads]);
-    const startEpoch = computeWalletState(wallet, mergeSignedStatements(wallet, ...firstReads.values())).committed;
+    const startEpoch = computeWalletState(wallet, mergeShareStatusStatements(wallet, ...firstReads.values())).committed;
     const targetEpoch = startEpoch + (waitForNextEpoch ? 1 : 0);
     const isDone = status.settled && status.committed >= targetEpoch;
     if (isDone || Date.now() >= deadline) {
@@ -139,7 +139,7 @@ async function copyStatements(
 function verifyStagedEpochs(
   context: CommandContext,
   wallet: Wallet,
-): (statements: readonly PublishedEpochStatement[]) => Promise<void> {
+): (statements: readonly PublishedShareStatusStatement[]) => Promise<void> {
   const { verifier } = wallet;
   const verifiedEpochs = new Set<number>();
   return async (statements) => {

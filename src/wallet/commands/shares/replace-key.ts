@@ -8,8 +8,8 @@ import { diffLines } from '../../../core/documents/diff.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
-import { getVerifiedStatementEpoch } from '../../shares/share-version-state.ts';
-import { collectSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
+import { verifyStatementAndGetShareEpoch } from '../../shares/share-version-state.ts';
+import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -50,7 +50,7 @@ export const command = defineCommand({
     if (oldKey === key) {
       const anomalies = findKvStoreAnomalies(
         wallet,
-        await collectSignedStatements(wallet, (await connectToNodeKvStores(context, loadedWallet)).reached),
+        await collectShareStatusStatements(wallet, (await connectToNodeKvStores(context, loadedWallet)).reached),
       );
       if (anomalies.unknownSigners.includes(node)) {
         throw new QuorateError(
@@ -105,7 +105,7 @@ export const command = defineCommand({
  */
 async function findLastEpoch(context: CommandContext, loadedWallet: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = loadedWallet;
-  const { statements, storeErrors } = await collectSignedStatements(
+  const { statements, storeErrors } = await collectShareStatusStatements(
     wallet,
     (await connectToNodeKvStores(context, loadedWallet)).reached,
   );
@@ -117,7 +117,7 @@ async function findLastEpoch(context: CommandContext, loadedWallet: ConfiguredWa
   }
   const lastEpoch = Math.max(
     0,
-    ...statements.filter((one) => one.node === node).map((one) => getVerifiedStatementEpoch(wallet, one) ?? 0),
+    ...statements.filter((one) => one.node === node).map((one) => verifyStatementAndGetShareEpoch(wallet, one) ?? 0),
   );
   if (lastEpoch > 0) return lastEpoch;
   throw new QuorateError(

@@ -3,7 +3,7 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
-import { epochSchema } from '../../shares/signed-node-statement.ts';
+import { epochSchema } from '../../shares/sign-and-parse-status-statement.ts';
 import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } from './refresh-loop.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';

@@ -1,12 +1,15 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
-import { type CollectedSignedStatements, findKvStoreAnomalies } from '../../shares/sync-signed-statements.ts';
+import {
+  type CollectedShareStatusStatements,
+  findKvStoreAnomalies,
+} from '../../shares/sync-share-status-statements.ts';
 import {
   computeWalletStatus,
-  describeMissingCommit,
+  describeWalletWithoutCommittedShares,
   type WalletStatus,
-  treatRollbacksAsShareLoss,
+  markRolledBackSharesAsLost,
 } from '../../shares/status.ts';
 import {
   assessLossTolerance,
@@ -24,7 +27,7 @@ import {
 export function reportWalletStatus(
   context: CommandContext,
   loadedWallet: ConfiguredWallet,
-  collected: CollectedSignedStatements,
+  collected: CollectedShareStatusStatements,
   sharedClusters: SameClusterNodeGroups,
   extraFields: object = {},
 ): void {
@@ -39,7 +42,7 @@ export function reportWalletStatus(
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
   });
-  const current = treatRollbacksAsShareLoss(walletState, anomalies).epochs.get(walletState.committed);
+  const current = markRolledBackSharesAsLost(walletState, anomalies).epochs.get(walletState.committed);
   const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations);
   const nodes = status.nodes.map((one) => ({
     ...one,
@@ -77,7 +80,7 @@ const COLUMNS = [
 /** Renders the table of nodes. Omits empty optional columns, to keep it narrow. */
 function nodeLines(
   { nodes }: WalletStatus,
-  { lacks, storeErrors }: CollectedSignedStatements,
+  { lacks, storeErrors }: CollectedShareStatusStatements,
   width: number,
 ): string[] {
   const columns = COLUMNS.filter(([, key], index) => index < 3 || nodes.some((one) => one[key].length > 0));
@@ -96,11 +99,11 @@ function nodeLines(
 function stateLines(
   { output: { paint } }: CommandContext,
   status: WalletStatus,
-  { lists }: CollectedSignedStatements,
+  { lists }: CollectedShareStatusStatements,
 ): string[] {
   const committed =
     status.committed === 0
-      ? describeMissingCommit(lists.size < status.nodes.length)
+      ? describeWalletWithoutCommittedShares(lists.size < status.nodes.length)
       : `epoch ${status.committed} is committed`;
   const next = status.next === undefined ? '' : `; epoch ${status.next} is in progress`;
   const isUsedByAllNodes = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectSignedStatements } from '../../shares/sync-signed-statements.ts';
+import { collectShareStatusStatements } from '../../shares/sync-share-status-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
@@ -27,7 +27,7 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     const loadedWallet = await loadConfiguredWallet(context, name, values);
     const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
-    const collected = await collectSignedStatements(loadedWallet.wallet, reached);
+    const collected = await collectShareStatusStatements(loadedWallet.wallet, reached);
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(collected.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);

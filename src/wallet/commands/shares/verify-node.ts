@@ -4,10 +4,10 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { findBackups, isOnSeparateFileSystem } from '../../backup/backup-copies.ts';
 import { listNodesWithoutBackup } from '../../shares/share-retirement-checks.ts';
 import type { ShareEpochState, Wallet } from '../../shares/share-version-state.ts';
-import { readCommittedEpoch } from '../../shares/node-state.ts';
+import { readCommittedShareEpoch } from '../../shares/node-state.ts';
 import { readVerifiedShareHeader } from '../../shares/stored-share.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
-import { verifyStoredShare } from '../../shares/confirm-and-retire-epochs.ts';
+import { verifyStoredShare } from '../../shares/confirm-new-and-retire-old-shares.ts';
 import { walletFinding, type WalletFinding } from '../../shares/wallet-finding.ts';
 import { loadBackupPlan } from '../../cli/load-mpc-node-config-and-keys.ts';
 import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-wallet.ts';
@@ -35,7 +35,7 @@ export async function verifyNodeShares(
     findings.push(...checkFindings.map((one) => (epoch === undefined ? one : { ...one, epoch })));
   };
   await runCheck('node-state', undefined, 'error', async () => {
-    const { current } = await readCommittedEpoch(loadedWallet.wallet, node);
+    const { current } = await readCommittedShareEpoch(loadedWallet.wallet, node);
     await runCheck('share', current.epoch, 'error', () => checkShare(loadedWallet.wallet, node, current));
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
       await runCheck('old-share', epoch, 'note', async () => {

@@ -5,7 +5,7 @@ import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../co
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
-import type { MpcNodeKvStoreConnection } from '../../shares/sync-signed-statements.ts';
+import type { MpcNodeKvStoreConnection } from '../../shares/sync-share-status-statements.ts';
 import { type CommitmentChecker, type MpcNodeKvStoreContents, verifyWallet } from '../../shares/verify.ts';
 import { toWalletFindingJson, type WalletFinding, type WalletFindingJson } from '../../shares/wallet-finding.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';

@@ -5,7 +5,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
-import { isWalletName } from '../../shares/signed-node-statement.ts';
+import { isWalletName } from '../../shares/sign-and-parse-status-statement.ts';
 import {
   loadConfiguredWallet,
   type WalletWithConfig,

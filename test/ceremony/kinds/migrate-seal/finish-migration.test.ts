@@ -4,7 +4,7 @@ import * as ceremonyLock from '../../../../src/ceremony/cluster/ceremony-lock.ts
 import { migrateSealCeremony } from '../../../../src/ceremony/kinds/migrate-seal.ts';
 import type { MigrateSealScript } from '../../../../src/ceremony/kinds/migrate-seal/script.ts';
 import { findRecordedChecks, type RecordLine } from '../../../../src/ceremony/record/events.ts';
-import * as staleOperations from '../../../../src/ceremony/rotation/cancel-stale-key-operations.ts';
+import * as staleOperations from '../../../../src/ceremony/rotation/cancel-stale-rekey-or-generate-root.ts';
 import * as replication from '../../../../src/ceremony/rotation/wait-for-replication.ts';
 import * as clusterId from '../../../../src/ceremony/unseal/verify-cluster-id.ts';
 import { codeOf } from '../../../support/errors.ts';

@@ -1,9 +1,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/share-version-state.ts';
+import { REFRESH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/share-version-state.ts';
 import { createKvShareStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
-import { syncSignedStatements } from '../../../../src/wallet/shares/sync-signed-statements.ts';
-import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/signed-node-statement.ts';
+import { syncShareStatusStatements } from '../../../../src/wallet/shares/sync-share-status-statements.ts';
+import {
+  signNodeStatement,
+  serialiseNodeStatement,
+} from '../../../../src/wallet/shares/sign-and-parse-status-statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/refresh-fault-injection.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
 import { chanceOf } from '../../../faults/random.ts';
@@ -19,7 +22,7 @@ import {
   statementsIn,
 } from '../../../support/wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../../src/wallet/shares/abandon-refresh.ts';
-import { confirmEpoch } from '../../../../src/wallet/shares/confirm-and-retire-epochs.ts';
+import { confirmNewSharesWork } from '../../../../src/wallet/shares/confirm-new-and-retire-old-shares.ts';
 import { MAX_STORED_SHARE_VERSIONS, stageShare } from '../../../../src/wallet/shares/stage-new-share.ts';
 
 const shared = sharedWallet();
@@ -91,10 +94,10 @@ describe('the stores of a wallet', () => {
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
-        expect((await syncSignedStatements(wallet, reached)).storeErrors).toEqual(new Map());
+        expect((await syncShareStatusStatements(wallet, reached)).storeErrors).toEqual(new Map());
         for (const node of nodes) {
           expect((await runNextRefreshStep(wallet, node)).did).toBe(did);
-          if (did === 'acknowledged' && epoch > 1) await confirmEpoch(wallet, node, decision);
+          if (did === 'acknowledged' && epoch > 1) await confirmNewSharesWork(wallet, node, decision);
         }
       }
       sizes.push((await north.store.statements()).length);
@@ -110,9 +113,9 @@ describe('the stores of a wallet', () => {
 
     // As many as twenty nodes leave, more than a request may have texts.
     const abandoned = Array.from({ length: 200 }, async (_, at) => {
-      const text = serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 100 + at });
+      const text = serialiseNodeStatement(REFRESH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 100 + at });
       const signed = await signNodeStatement(
-        EPOCH_ABANDONED_STATEMENT_FORMAT.format,
+        REFRESH_ABANDONED_STATEMENT_FORMAT.format,
         text,
         north.name,
         north.keys.signer,

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { renderYaml } from '../../../../src/core/documents/yaml.ts';
-import { serialiseSignedStatements } from '../../../../src/wallet/shares/kv-store.ts';
-import type { PublishedEpochStatement } from '../../../../src/wallet/shares/share-version-state.ts';
+import { serialiseShareStatusStatements } from '../../../../src/wallet/shares/kv-store.ts';
+import type { PublishedShareStatusStatement } from '../../../../src/wallet/shares/share-version-state.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { listen, SEAL_STATUS } from '../../../support/listener.ts';
 import { quorateHere } from '../../../support/quorate.ts';
@@ -15,7 +15,7 @@ type StoreResponse = 0 | 1 | 2 | 'denied';
 /** Runs the command against mock servers, which send their responses in order and then repeat the last one. */
 async function refreshNext(responses: Record<'north' | 'south', readonly StoreResponse[]>) {
   const world = makeWorld(['north', 'south']);
-  const statementsByEpoch: (readonly PublishedEpochStatement[])[] = [[]];
+  const statementsByEpoch: (readonly PublishedShareStatusStatement[])[] = [[]];
   for (const epoch of [1, 2]) {
     await world.stageAll(epoch);
     await world.settle(6);
@@ -33,7 +33,7 @@ async function refreshNext(responses: Record<'north' | 'south', readonly StoreRe
         const response = (pending.length > 1 ? pending.shift() : pending[0]) ?? 'denied';
         if (response === 'denied') reply(403, { errors: ['permission denied'] });
         else {
-          const data = serialiseSignedStatements(statementsByEpoch[response] ?? []);
+          const data = serialiseShareStatusStatements(statementsByEpoch[response] ?? []);
           reply(200, { data: { data, metadata: { version: 1 } } });
         }
       } else reply(200, { data: { version: 2 } });

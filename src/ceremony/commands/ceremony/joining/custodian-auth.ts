@@ -10,7 +10,7 @@ import {
   unwrapCustodianTokenFile,
   parseUnwrappedCustodianToken,
 } from '../../../remote/joining/unwrap-custodian-token.ts';
-import { getRequestedKeyOperationKind } from '../../../remote/custodian-task.ts';
+import { getRequestedKeyOperationKind } from '../../../remote/action-requested-from-custodian.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
 
 /** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */

@@ -12,7 +12,7 @@ import { type CustodianKeys, openCustodianKeys } from '../../../cli/custodian-ke
 import { revokeCeremonyToken } from '../runner.ts';
 import { loadRosters, formatClusterOrNamespaceName } from '../resolve-cluster-or-namespace.ts';
 import { CustodianAuthenticator } from './custodian-auth.ts';
-import { joinSingleCeremonyStep, type JoinOnceOptions } from './join-once.ts';
+import { joinSingleCeremonyStep, type JoinSingleCeremonyStepOptions } from './join-single-ceremony-step.ts';
 import { showAndConfirmCeremonyOverview } from './confirm-ceremony-overview.ts';
 import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
 import { CeremonyJoinSession } from './custodian-session.ts';
@@ -20,7 +20,7 @@ import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
-export interface CeremonyJoinOptions extends JoinOnceOptions {
+export interface CeremonyJoinOptions extends JoinSingleCeremonyStepOptions {
   /** The invitation's file, or the shared folder. */
   readonly path: string | undefined;
   /** Whether to answer one invitation and exit. */

@@ -24,16 +24,16 @@ import {
   buildCustodianReceiptFileName,
 } from '../../../remote/joining/share-submission-journal.ts';
 import { serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
-import type { CustodianTask } from '../../../remote/custodian-task.ts';
+import type { CustodianTask } from '../../../remote/action-requested-from-custodian.ts';
 import { readShareSource } from '../../../cli/share-sources.ts';
-import type { JoinOnceOptions } from './join-once.ts';
+import type { JoinSingleCeremonyStepOptions } from './join-single-ceremony-step.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
 import { showCustodianReceipt } from './show-signed-receipt.ts';
 import { confirmVerificationWords } from './show-invitation.ts';
 
 type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
-interface RestoreJoinOptions extends JoinOnceOptions {
+interface RestoreJoinOptions extends JoinSingleCeremonyStepOptions {
   readonly invitation: CeremonyInvitation;
   readonly participant: JoiningCustodian;
 }
