@@ -111,7 +111,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     let waiting: (() => Promise<null | undefined>)[] = [];
     const said: string[] = [];
     const unauthorised = (): readonly string[] =>
-      said.filter((line) => line.includes('too few remote custodians have sent a signed receipt'));
+      said.filter((line) => line.includes('lacks signed receipts'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
       key: createCeremonySessionSigningKey(),
