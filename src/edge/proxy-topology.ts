@@ -132,7 +132,7 @@ export function resolveEdgeProxyTopology(
 }
 
 /** Returns the largest number of nodes behind one address. */
-export const getMaxMpcNodesPerIpAddress = ({ networks, otherNodes }: EdgeProxyTopology): number =>
+export const getMaxClientsPerIpAddress = ({ networks, otherNodes }: EdgeProxyTopology): number =>
   Math.max(otherNodes, ...networks.map(({ nodes }) => nodes));
 
 /** Formats an address and port as HAProxy and Vault write them. */

@@ -1,4 +1,4 @@
-import { type EdgeProxyTopology, getMaxMpcNodesPerIpAddress } from './proxy-topology.ts';
+import { type EdgeProxyTopology, getMaxClientsPerIpAddress } from './proxy-topology.ts';
 
 interface Write {
   readonly path: string;
@@ -29,7 +29,7 @@ export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
  * too.
  */
 export function buildRateLimitQuotaRequests(edge: EdgeProxyTopology): readonly Write[] {
-  const nodes = getMaxMpcNodesPerIpAddress(edge);
+  const nodes = getMaxClientsPerIpAddress(edge);
   const quota = (name: string, path: string, perNode: number): Write => ({
     path: `sys/quotas/rate-limit/${name}`,
     data: { path, rate: perNode * nodes, interval: INTERVAL },
