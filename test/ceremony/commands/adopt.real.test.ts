@@ -104,11 +104,11 @@ describe(`quorate adopt on ${SERVER}`, () => {
       expect(await readFile(join(folder, 'quorate.yaml'), 'utf8')).toBe(before);
     });
 
-    it('rejects a CA or pin that quorate.yaml would override', async () => {
-      await writeFile(join(folder, 'other.pem'), '');
-      for (const option of ['--ca other.pem', `--pin sha256:${'ab'.repeat(32)}`])
-        expect(errorCode(await run(`adopt --yes --cluster prod ${option}`))).toBe('usage');
-      expect(await run(`adopt --yes --cluster prod --ca ${live.cluster.caFile}`)).toMatchObject({ status: 0 });
+    it('warns about a CA or pin that quorate.yaml overrides', async () => {
+      const other = await run(`adopt --yes --cluster prod --ca other.pem --pin sha256:${'ab'.repeat(32)}`);
+      expect([other.status, other.stderr.match(/--\w+(?= is ignored)/g)]).toEqual([0, ['--ca', '--pin']]);
+      const same = await run(`adopt --yes --cluster prod --ca ${live.cluster.caFile}`);
+      expect([same.status, same.stderr.includes('is ignored')]).toEqual([0, false]);
     });
 
     it('leads to a drill that passes', () => followToDrill(run, folder, live.shares));

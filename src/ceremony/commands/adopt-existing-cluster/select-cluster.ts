@@ -12,7 +12,6 @@ import { type CommandContext, warnAboutMisnamedConfig } from '../../../cli/comma
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
 import { getVaultEnvVariableName, getVaultCliName } from '../../../vault/cluster/detect-vault-or-bao-cli.ts';
-import { parseCertificatePin } from '../../../vault/http/tls.ts';
 import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
 
 interface AdoptTargetOptions extends KubernetesOptionValues {
@@ -55,7 +54,7 @@ export async function resolveClusterToAdopt(
   }
   const isConfigured = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
   const existing = isConfigured ? chooseCluster(config, name) : undefined;
-  if (existing !== undefined) assertTrustOptionsApply(context.cwd, values, existing);
+  if (existing !== undefined) warnAboutIgnoredTrustOptions(context, values, existing);
   const pods = kubernetes ?? existing?.cluster.kubernetes;
   if (pods !== undefined) {
     assertOptionsMatchPods(values, pods, existing);
@@ -81,28 +80,17 @@ export async function resolveClusterToAdopt(
   };
 }
 
-/**
- * Rejects a `--ca` or `--pin` that quorate.yaml would override, because the administrator's token would then be sent to
- * a server that the option does not trust.
- * @throws QuorateError `usage`.
- */
-function assertTrustOptionsApply(
-  cwd: string,
+/** Warns about a `--ca` or `--pin` that quorate.yaml overrides, as other commands do. */
+function warnAboutIgnoredTrustOptions(
+  { cwd, output }: CommandContext,
   { ca, pin, address }: AdoptTargetOptions,
   { name, cluster }: { readonly name: string; readonly cluster: ClusterConfig },
 ): void {
-  if (ca !== undefined && resolve(cwd, ca) !== cluster.ca) {
-    throw new QuorateError('usage', `--ca differs from the ca setting of ${name} in quorate.yaml`, {
-      hint: "Remove --ca, or change the cluster's ca setting in quorate.yaml.",
-    });
-  }
+  if (ca !== undefined && resolve(cwd, ca) !== cluster.ca)
+    output.warn(`--ca is ignored: ${name} is in quorate.yaml. To trust another CA, change its ca setting there.`);
   // With --address, the pin applies to the peers that are added.
-  if (pin === undefined || address !== undefined || cluster.kubernetes !== undefined) return;
-  const expected = `sha256:${parseCertificatePin(pin)}`;
-  if (cluster.peers.some((peer) => peer.pin === expected)) return;
-  throw new QuorateError('usage', `--pin matches no peer of ${name} in quorate.yaml`, {
-    hint: "Remove --pin, or change the peers' pin settings in quorate.yaml.",
-  });
+  if (pin !== undefined && address === undefined && cluster.kubernetes === undefined)
+    output.warn(`--pin is ignored: ${name} is in quorate.yaml. Set pin for each of its peers there.`);
 }
 
 /** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
