@@ -1,3 +1,4 @@
+import { formatCount } from '../../core/text-layout.ts';
 import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
@@ -5,7 +6,12 @@ import { readTextFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireClusterLeader } from '../cluster/active-node.ts';
 import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { type RecordLineByEventName, filterRecordLines, getCeremonyOpenedEvent } from '../record/events.ts';
+import {
+  findRecordedChecks,
+  type RecordLineByEventName,
+  filterRecordLines,
+  getCeremonyOpenedEvent,
+} from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
 import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
@@ -19,6 +25,7 @@ import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer }
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
 /** The caveat about tickets that the record and its report contain. */
+const REVOCATIONS_CHECK = 'tickets-revoked';
 const TICKET_USE_NOTE =
   'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
 
@@ -149,6 +156,14 @@ async function provideTickets(
   }
 }
 
+/** Records revocations by `custodian ticket --end`, which cannot write to the record of a running ceremony. */
+async function recordRevocations(run: CeremonyContext, count: number): Promise<void> {
+  const recorded = findRecordedChecks(run.events, REVOCATIONS_CHECK).at(-1)?.facts?.['count'] ?? 0;
+  if (count <= Number(recorded)) return;
+  const finding = `the custodians' manually issued Vault tokens were revoked ${formatCount(count, 'time', 'times')} during this ceremony`;
+  await run.record({ event: 'check', code: REVOCATIONS_CHECK, ok: true, finding, facts: { count } });
+}
+
 async function recordTicketUse(run: CeremonyContext): Promise<void> {
   if (filterRecordLines(run.events, 'tickets.bound').length === 0)
     await run.record({ event: 'tickets.bound', meaning: TICKET_USE_NOTE });
@@ -180,16 +195,17 @@ async function bindTickets(run: CeremonyContext, invitation: CeremonyInvitation)
   if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, run.signal))) return;
   const session = await run.login(peer);
   try {
-    const hasTickets = await restrictCustodianTokensToCurrentOperation(
+    const status = await restrictCustodianTokensToCurrentOperation(
       createCustodianTokenIssuer(session.inNamespace(home), run.folder),
       invitation,
       home,
     );
-    if (hasTickets === true) await recordTicketUse(run);
+    if (status?.hasTickets === true) await recordTicketUse(run);
+    await recordRevocations(run, status?.revocationCount ?? 0);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     run.people.say(
-      `  ${error.message}: the custodians' tickets (Vault tokens) were not updated, so they cannot submit shares in this step. ${error.hint ?? ''}`,
+      `  ${error.message}: the custodians' tickets (Vault tokens) were not updated, so they cannot submit shares in this step yet. The operator who issued them must run quorate custodian ticket with --bind and --remote.`,
     );
   } finally {
     session.close();

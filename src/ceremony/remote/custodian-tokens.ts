@@ -70,7 +70,7 @@ export const createCustodianTokenIssuer = (session: PeerSession, folder: string)
 const MAX_TICKET_USES = 200;
 
 const TICKET_POLICY_HINT =
-  "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.";
+  'Run quorate custodian ticket with a token that has the ceremony-tickets policy (see docs/remote-custodians.md). Pass --login token to use VAULT_TOKEN instead of the auth method in quorate.yaml.';
 
 export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
   `${buildCustodianTokenNamePrefix(ceremony)}-${toAsciiRoleName(holder)}`;
@@ -193,27 +193,35 @@ function renderUnsealRule(path: string): string {
   );
 }
 
+export interface ManualCustodianTokenStatus {
+  /** Whether tickets exist that have not been revoked. */
+  readonly hasTickets: boolean;
+  /** How many times `custodian ticket --end` has revoked the tickets. */
+  readonly revocationCount: number;
+}
+
 /**
  * Restricts a ceremony's tickets, if any, to the invitation's operation.
- * @returns whether tickets exist; undefined if this token may not read their policy.
+ * @returns undefined if this token may not read their policy.
  * @throws QuorateError `denied` if tickets exist and this token may not update their policy.
  */
 export async function restrictCustodianTokensToCurrentOperation(
   issuer: CustodianTokenIssuer,
   invitation: CeremonyInvitation,
   home: string,
-): Promise<boolean | undefined> {
+): Promise<ManualCustodianTokenStatus | undefined> {
   const { ceremony } = invitation;
   let generation: number;
+  let hasTickets: boolean;
   try {
     generation = await findUnrevokedPolicyGeneration(issuer.session, ceremony);
-    if (!(await hasAclPolicy(issuer.session, buildCustodianTokenPolicyName(ceremony, generation)))) return false;
+    hasTickets = await hasAclPolicy(issuer.session, buildCustodianTokenPolicyName(ceremony, generation));
   } catch (error) {
     if (isQuorateError(error, 'denied')) return undefined;
     throw error;
   }
-  await writePolicyOfGeneration(issuer, { ceremony, generation }, invitation, home);
-  return true;
+  if (hasTickets) await writePolicyOfGeneration(issuer, { ceremony, generation }, invitation, home);
+  return { hasTickets, revocationCount: generation - 1 };
 }
 
 /**
@@ -254,10 +262,13 @@ async function writePolicyOfGeneration(
 async function writeAclPolicy(issuer: CustodianTokenIssuer, name: string, policy: string): Promise<void> {
   const { session } = issuer;
   const [method, path] = apiCall('putAclPolicy', { name });
+  const isStored = async (): Promise<boolean> =>
+    ((await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null)?.policy === policy;
+  // A second operator may have written the policy, which this token may then only read.
+  if (await isStored()) return;
   await issuer.announce([path]);
   await requestOrThrow(session, method, path, { policy });
-  const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
-  if (written?.policy === policy) return;
+  if (await isStored()) return;
   throw new QuorateError(
     'server-response',
     `the ACL policy ${name}, as read back from ${session.peer.name}, differs from the one written`,
@@ -332,14 +343,14 @@ export async function issueWrappedCustodianToken(
 
 /**
  * Disables all tickets of a ceremony by deleting their policy, and deletes their roles.
- * @param options.isCeremonyComplete if set, no ticket will be issued again, so no revocation marker is left.
+ * @param options.leaveMarker keeps the tickets unusable even if more are issued. A completed ceremony leaves no marker.
  * @returns false if the ceremony has no tickets' policy.
  * @throws QuorateError as `toResponseError`, also if the policy cannot be read.
  */
 export async function deleteCustodianTokenPolicyAndRoles(
   issuer: CustodianTokenIssuer,
   ceremony: string,
-  options: { readonly isCeremonyComplete: boolean },
+  options: { readonly leaveMarker: boolean },
 ): Promise<boolean> {
   const { session } = issuer;
   const current = await findUnrevokedPolicyGeneration(session, ceremony);
@@ -349,7 +360,7 @@ export async function deleteCustodianTokenPolicyAndRoles(
     const name = buildCustodianTokenPolicyName(ceremony, generation);
     if (!(await hasAclPolicy(session, name))) continue;
     hadPolicy = true;
-    if (generation === current && !options.isCeremonyComplete) {
+    if (generation === current && options.leaveMarker) {
       const marker = `# Stops quorate from reusing the policy name ${name}, which revoked tokens refer to.`;
       await writeAclPolicy(issuer, buildRevokedTokensMarkerPolicyName(ceremony, generation), marker);
     }

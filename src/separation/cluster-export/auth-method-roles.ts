@@ -198,7 +198,8 @@ export async function readPkiSigningCas(
 const LOCAL_HOST_PATTERN = /^(?:[^.]*|.*\.(?:svc|local|internal|localhost)|[\d.]+|\[.*\])$/i;
 
 /**
- * Returns the JWT issuers that an auth method trusts: empty if their name is not globally unique, undefined if unknown.
+ * Returns the JWT issuers and keys that an auth method trusts, or undefined if unknown. Omits an issuer whose host name
+ * is not globally unique.
  */
 export async function readTrustedJwtIssuers(
   reader: ClusterExportReader,

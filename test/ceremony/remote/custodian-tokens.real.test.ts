@@ -51,7 +51,7 @@ describe('tickets', () => {
     }
     expect(paths.size).toBe(holders.length);
     expect([...paths][0]).toBe(`auth/token/create/quorate-ticket-${CEREMONY}-alice-o-neil`);
-    expect(await deleteCustodianTokenPolicyAndRoles(login, CEREMONY, { isCeremonyComplete: true })).toBe(true);
+    expect(await deleteCustodianTokenPolicyAndRoles(login, CEREMONY, { leaveMarker: false })).toBe(true);
     expect(await session.list('auth/token/roles')).toEqual([]);
     expect((await session.list('sys/policies/acl')).filter((name) => name.startsWith('quorate-ticket-'))).toEqual([]);
   });
@@ -59,7 +59,7 @@ describe('tickets', () => {
 
 describe('a revoked ticket', () => {
   const live = sharedCluster({ peers: 1 });
-  const inProgress = { isCeremonyComplete: false };
+  const withMarker = { leaveMarker: true };
 
   /** Returns an issuer with only the `ceremony-tickets` policy of the first release, which clusters still have. */
   async function prepare(ceremony: string) {
@@ -68,10 +68,13 @@ describe('a revoked ticket', () => {
     const root = peer.session(Secret.fromText(live().rootToken));
     const script = await readFile(join(import.meta.dirname, '../../released/ceremonies/init/script.yaml'), 'utf8');
     const rules = script.split('\n').filter((line) => /path "(.*quorate-ticket-\*|auth\/token\/roles)"/.test(line));
-    await root.write('sys/policies/acl/ceremony-tickets', { policy: rules.join('\n') });
-    const created = await root.request('POST', 'auth/token/create', { policies: ['ceremony-tickets'] });
-    const session = peer.session(Secret.fromText(String(at(created.body, 'auth', 'client_token'))));
-    const issuer: CustodianTokenIssuer = { session, announce: () => Promise.resolve() };
+    const createIssuer = async (name: string, policy: string): Promise<CustodianTokenIssuer> => {
+      await root.write(`sys/policies/acl/${name}`, { policy });
+      const created = await root.request('POST', 'auth/token/create', { policies: [name] });
+      const session = peer.session(Secret.fromText(String(at(created.body, 'auth', 'client_token'))));
+      return { session, announce: () => Promise.resolve() };
+    };
+    const issuer = await createIssuer('ceremony-tickets', rules.join('\n'));
     const invitation = { ...anInvitation(), ceremony };
     const statusPath = `${await peer.endpoint('rotate-root-key')}/init`;
 
@@ -90,7 +93,7 @@ describe('a revoked ticket', () => {
         return status === 200;
       };
     };
-    return { issuer, invitation, issue };
+    return { issuer, invitation, issue, createIssuer };
   }
 
   it('stays unusable when tickets are issued or updated afterwards', async () => {
@@ -99,11 +102,17 @@ describe('a revoked ticket', () => {
     const revoked: (() => Promise<boolean>)[] = [];
     for (let theft = 0; theft < 3; theft += 1) {
       const [alice, bo] = [await issue('Alice'), await issue('Bo')];
-      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toBe(true);
+      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toEqual({
+        hasTickets: true,
+        revocationCount: theft,
+      });
       expect([await alice(), await bo()]).toEqual([true, true]);
       for (const works of revoked) expect(await works()).toBe(false);
-      expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress)).toBe(true);
-      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toBe(false);
+      expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, withMarker)).toBe(true);
+      expect(await restrictCustodianTokensToCurrentOperation(issuer, invitation, '')).toEqual({
+        hasTickets: false,
+        revocationCount: theft + 1,
+      });
       revoked.push(alice, bo);
     }
     for (const works of revoked) expect(await works()).toBe(false);
@@ -114,14 +123,24 @@ describe('a revoked ticket', () => {
     const { issuer, invitation, issue } = await prepare(ceremony);
     const works = await issue('Alice');
     // The announcement comes after the check for the policy, and before the write.
+    const nextStep = { ...invitation, step: { ...invitation.step, id: 'next' } };
     let revocation: Promise<boolean> | undefined;
     const announce = async (): Promise<void> => {
-      await (revocation ??= deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress));
+      await (revocation ??= deleteCustodianTokenPolicyAndRoles(issuer, ceremony, withMarker));
     };
-    expect(await codeOf(restrictCustodianTokensToCurrentOperation({ ...issuer, announce }, invitation, ''))).toBe(
+    expect(await codeOf(restrictCustodianTokensToCurrentOperation({ ...issuer, announce }, nextStep, ''))).toBe(
       'denied',
     );
     expect([await revocation, await works()]).toEqual([true, false]);
+  });
+
+  it('is not reported as outdated to a token that may only read its current policy', async () => {
+    const { invitation, issue, createIssuer } = await prepare('2027-01-12-drill-00000004');
+    await issue('Alice');
+    const reader = await createIssuer('reader', 'path "sys/policies/acl/*" { capabilities = ["read"] }');
+    expect(await restrictCustodianTokensToCurrentOperation(reader, invitation, '')).toMatchObject({ hasTickets: true });
+    const nextStep = { ...invitation, step: { ...invitation.step, id: 'next' } };
+    expect(await codeOf(restrictCustodianTokensToCurrentOperation(reader, nextStep, ''))).toBe('denied');
   });
 
   it('is revoked by the second attempt if the first was interrupted', async () => {
@@ -130,11 +149,11 @@ describe('a revoked ticket', () => {
     const works = await issue('Alice');
     const announce = ([path = '']: readonly string[]): Promise<void> =>
       path.endsWith(ceremony) ? Promise.reject(new Error('killed')) : Promise.resolve();
-    await expect(deleteCustodianTokenPolicyAndRoles({ ...issuer, announce }, ceremony, inProgress)).rejects.toThrow(
+    await expect(deleteCustodianTokenPolicyAndRoles({ ...issuer, announce }, ceremony, withMarker)).rejects.toThrow(
       'killed',
     );
     expect(await works()).toBe(true);
-    expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, inProgress)).toBe(true);
+    expect(await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, withMarker)).toBe(true);
     expect(await works()).toBe(false);
   });
 });

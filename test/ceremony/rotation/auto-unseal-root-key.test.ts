@@ -110,8 +110,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     /** What happens each time that receipts are waited for: none comes yet, or (null) none will come. */
     let waiting: (() => Promise<null | undefined>)[] = [];
     const said: string[] = [];
-    const unauthorised = (): readonly string[] =>
-      said.filter((line) => line.includes('lacks signed receipts'));
+    const unauthorised = (): readonly string[] => said.filter((line) => line.includes('lacks signed receipts'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
       key: createCeremonySessionSigningKey(),

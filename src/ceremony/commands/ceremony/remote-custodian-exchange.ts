@@ -148,7 +148,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     await revokeCustodianTokensSentInInvitations({ output }, this.#options, folder);
     // Manually issued tickets must stay valid until a stopped ceremony is resumed.
     if (state === 'complete')
-      await revokeManuallyIssuedCustodianTokens({ output }, { ...this.#options, signal }, folder);
+      await revokeManuallyIssuedCustodianTokens(this.#context, { ...this.#options, signal }, folder);
   }
 
   /**

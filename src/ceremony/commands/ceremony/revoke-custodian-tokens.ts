@@ -15,11 +15,12 @@ import { readRecord } from '../../record/read.ts';
 import { upgradeLegacyLine } from '../../record/legacy-events.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
-import { wrapLines } from '../../../core/text-layout.ts';
+import { quoteShellWord } from '../../../core/shell-quote.ts';
+import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 
 /** Revokes a completed ceremony's manually issued tickets, if any, and reports a failure. */
 export async function revokeManuallyIssuedCustodianTokens(
-  { output }: Pick<CommandContext, 'output'>,
+  { cwd, output }: Pick<CommandContext, 'cwd' | 'output'>,
   environment: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
   folder: string,
 ): Promise<void> {
@@ -36,7 +37,7 @@ export async function revokeManuallyIssuedCustodianTokens(
       return deleteCustodianTokenPolicyAndRoles(
         createCustodianTokenIssuer(session.inNamespace(home), folder),
         opened.id,
-        { isCeremonyComplete: true },
+        { leaveMarker: false },
       );
     });
     if (isRevoked) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
@@ -44,8 +45,9 @@ export async function revokeManuallyIssuedCustodianTokens(
     if (!isQuorateError(error)) throw error;
     // The record does not show tickets that another operator issued if this token cannot read their policy.
     if (!hadTickets && !progress.isLoggedIn) return;
-    const text = `This ceremony's manually issued tickets (custodians' Vault tokens), if any, could not be revoked: ${error.message}. They will expire automatically. To revoke them now, run quorate custodian ticket RECORD --end.`;
+    const text = `This ceremony's manually issued tickets (custodians' Vault tokens), if any, could not be revoked: ${error.message}. They will expire automatically. To revoke them now, the operator who issued them must run:`;
     for (const line of wrapLines(text)) output.say(line);
+    output.say(`  quorate custodian ticket ${quoteShellWord(formatRelativePath(cwd, folder))} --end`);
   }
 }
 

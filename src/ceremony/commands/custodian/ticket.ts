@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type CeremonyInvitation, parseCeremonyInvitation } from '../../remote/invitation.ts';
@@ -23,6 +24,9 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { writeNewFileWithCallback, readTextFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
+import { loginOption } from '../../../cli/cluster-options.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { buildCeremonyStatusFileName, parseCeremonyStatusMessage } from '../../remote/ceremony-status-message.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import { recordPlannedVaultChanges } from '../../../cli/record-planned-vault-changes.ts';
 
@@ -52,6 +56,7 @@ const options = {
       "let the Vault tokens already issued to custodians submit shares in the ceremony's current step (needs --remote)",
   },
   end: { description: "issue no token; revoke all custodians' Vault tokens (tickets) for this ceremony" },
+  ...loginOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -74,17 +79,15 @@ export const command = defineCommand({
   async run(context, values, [record = '']) {
     const summary = await readCeremonySummary(resolve(context.cwd, record));
     const { ceremony, cluster: name } = summary;
+    const remote = values.remote === undefined ? undefined : resolve(context.cwd, values.remote);
     // Writing the policy again would restore the access of the ceremony's earlier tickets.
-    if (summary.isComplete && values.end !== true) {
+    if (values.end !== true && (summary.isComplete || (await isReportedComplete(remote, ceremony)))) {
       throw new QuorateError('usage', `the ceremony ${ceremony} is complete, so its custodians need no tokens`, {
         hint: 'Pass the record of a ceremony that is in progress. quorate ceremony records lists them.',
       });
     }
-    const invitation =
-      values.remote === undefined
-        ? undefined
-        : await findNewestInvitation(resolve(context.cwd, values.remote), ceremony);
-    const cluster = await context.cluster({ cluster: name });
+    const invitation = remote === undefined ? undefined : await findNewestInvitation(remote, ceremony);
+    const cluster = await context.cluster({ cluster: name, ...omitUndefined({ login: values.login }) });
     const peer = await requireActivePeer({ cluster, signal: context.signal });
     const operations = ['rotate-root-key', 'generate-root'] as const;
     const allowsUnauthenticated = await Promise.all(
@@ -159,6 +162,13 @@ async function readCeremonySummary(path: string): Promise<CeremonySummary> {
   return { ceremony: id, cluster, isComplete, accessors: listCustodianTokenAccessors(lines) };
 }
 
+/** Reads the ceremony's status in the invitations folder, because a second operator's copy of the record may be old. */
+async function isReportedComplete(folder: string | undefined, ceremony: string): Promise<boolean> {
+  if (folder === undefined) return false;
+  const path = join(folder, buildCeremonyStatusFileName(ceremony));
+  return existsSync(path) && parseCeremonyStatusMessage(await readTextFile(path))?.state === 'complete';
+}
+
 /** Returns a ceremony's newest invitation in a folder, or undefined if there is none yet. */
 async function findNewestInvitation(folder: string, ceremony: string): Promise<CeremonyInvitation | undefined> {
   const invitations: { readonly at: number; readonly invitation: CeremonyInvitation }[] = [];
@@ -191,7 +201,7 @@ async function issueTicketFile(
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
     boundStep === undefined
       ? '        It grants no access until the ceremony sends its next invitation.'
-      : `        It is valid for the step ${boundStep}, and for later steps as they start.`,
+      : `        It is valid for the step ${boundStep}, and for later steps once its policy is updated.`,
     '        It can be unwrapped only once: send it only to this custodian.',
   ]);
 }
@@ -213,22 +223,20 @@ async function bindAllTickets(
 async function revokeAllTickets(
   context: CommandContext,
   issuer: CustodianTokenIssuer,
-  { ceremony, accessors, isComplete }: CeremonySummary,
+  { ceremony, accessors }: CeremonySummary,
 ): Promise<void> {
   // Try both kinds before failing: a token may have the capabilities to revoke only one.
   const unrevoked = await revokeCustodianTokensByAccessor(issuer.session, accessors);
-  await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, { isCeremonyComplete: isComplete }).catch(
-    (error: unknown) => {
-      if (!isQuorateError(error, 'denied')) throw error;
-      throw new QuorateError(
-        'denied',
-        `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`,
-        {
-          hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
-        },
-      );
-    },
-  );
+  await deleteCustodianTokenPolicyAndRoles(issuer, ceremony, { leaveMarker: true }).catch((error: unknown) => {
+    if (!isQuorateError(error, 'denied')) throw error;
+    throw new QuorateError(
+      'denied',
+      `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`,
+      {
+        hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
+      },
+    );
+  });
   if (unrevoked.length > 0) {
     throw new QuorateError(
       'lease-unrevoked',

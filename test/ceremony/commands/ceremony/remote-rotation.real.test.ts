@@ -17,7 +17,7 @@ import {
   writeScript,
 } from '../../../support/remote-custodians.ts';
 import { killBetween, loseShare, restartAsAsked } from '../../../support/remote-rotation.ts';
-import { callPeer, leaderIndex, sharedCluster } from '../../../support/cluster.ts';
+import { callPeer, leaderIndex, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { lastRecord } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
 import { errorCode, quorate } from '../../../support/quorate.ts';
@@ -61,6 +61,9 @@ describe('a root token', () => {
     const { folder } = await lastRecord(apart.desk);
     const ended = await quorate(['custodian', 'ticket', folder, '--end'], { cwd: apart.desk });
     expect(ended.status, ended.stderr).toBe(0);
+    // A second operator's copy of the record does not show that the ceremony completes.
+    const copy = join(await temporaryFolder(), basename(folder));
+    await cp(folder, copy, { recursive: true });
     const [hers, his, elsewhere] = [
       await ticketFor(apart, alice),
       await ticketFor(apart, bo),
@@ -130,7 +133,16 @@ describe('a root token', () => {
       'late.ticket',
     ];
     expect(errorCode(await quorate(late, { cwd: apart.desk }))).toBe('usage');
+    const bind = ['custodian', 'ticket', copy, '--bind', '--remote', 'handover'];
+    expect((await quorate(bind, { cwd: apart.desk })).stderr).toContain('is complete');
+    expect(
+      record.flatMap((one) => (one.event === 'check' && one.code === 'tickets-revoked' ? [one.facts] : [])),
+    ).toEqual([{ count: 1 }]);
     await expectAlertsOnlyForForgedTickets();
+    // With --login, the token in the environment replaces the ceremony credentials.
+    const endAs = (VAULT_TOKEN: string) =>
+      quorate(['custodian', 'ticket', folder, '--end', '--login', 'token'], { cwd: apart.desk, env: { VAULT_TOKEN } });
+    expect([(await endAs(token)).status, errorCode(await endAs('invalid'))]).toEqual([0, 'denied']);
   });
 });
 

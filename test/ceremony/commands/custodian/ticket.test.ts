@@ -55,7 +55,7 @@ async function prepare(failing?: RegExp, status = 403) {
   return {
     lines,
     end: () => command.run({ ...context, ...access } as never, { end: true }, [folder]),
-    complete: () => revokeManuallyIssuedCustodianTokens({ output }, environment, folder),
+    complete: () => revokeManuallyIssuedCustodianTokens({ cwd: folder, output }, environment, folder),
     hasPolicy: async () => (await root.read(POLICY)) !== null,
     hasAutomaticTicket: () => servers.storage.refusal(token, 'GET', 'auth/token/lookup-self', false) === undefined,
   };

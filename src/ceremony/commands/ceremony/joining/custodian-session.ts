@@ -28,6 +28,9 @@ import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
+const DENIED_HINT =
+  'If this continues, your Vault token (ticket) may be revoked, expired or not yet valid for this step. Ask the administrator. To use a new ticket file, type "stop", and join again with --ticket FILE.';
+
 /** A standby may deny a new ticket until it has caught up, and an election takes seconds. */
 const FAILURE_NOTICE_AFTER_MS = 8000;
 /**
@@ -178,7 +181,10 @@ export class CeremonyJoinSession {
         return this.#skip(error.wasShareSent ? `${error.message}.` : SHARE_NOT_NEEDED_MESSAGE);
       if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
       response.retryAt = Date.now() + RETRY_DELAY_MS;
-      if (response.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+      if (response.lastError !== error.code) {
+        this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+        if (error.code === 'denied') this.#say(DENIED_HINT);
+      }
       response.lastError = error.code;
       return 'agreed';
     }
