@@ -62,7 +62,7 @@ export function identifyPassphrasePieceOwner(
   piece: Secret,
   expectedCustodian?: string,
 ): { readonly custodian: BackupManifestCustodian; readonly x: string } {
-  const subject = expectedCustodian === undefined ? 'this' : `${expectedCustodian}'s input`;
+  const subject = expectedCustodian === undefined ? 'the input' : `${expectedCustodian}'s input`;
   const bytes = decodePiece(piece);
   if (bytes === undefined) {
     throw new QuorateError('share-invalid', `${subject} is not a valid piece of the backup passphrase`, {
@@ -77,12 +77,16 @@ export function identifyPassphrasePieceOwner(
   const custodian = manifest.custodians.find((one) => one.piece === hash);
   if (custodian === undefined) {
     const { node, epoch } = manifest.header;
-    throw new QuorateError('share-unknown', `${subject} does not belong to this backup of ${node}, epoch ${epoch}`, {
-      hint: "Each backup has different passphrase pieces. Use the file from this backup's pieces folder.",
-    });
+    throw new QuorateError(
+      'share-unknown',
+      `${subject} does not belong to this backup of ${node} (key share epoch ${epoch})`,
+      {
+        hint: "Each backup has different passphrase pieces. Use the file from this backup's pieces folder.",
+      },
+    );
   }
   if (expectedCustodian === undefined || custodian.name === expectedCustodian) return { custodian, x };
-  throw new QuorateError('share-owner', `${subject} is ${custodian.name}'s backup piece`);
+  throw new QuorateError('share-owner', `${subject} is ${custodian.name}'s backup piece, not ${expectedCustodian}'s`);
 }
 
 /**

@@ -129,7 +129,7 @@ export async function decryptSaltedShare(envelope: SignedNodeStatement, decrypto
   const { header, key, enc, ciphertext } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (key !== decryptor.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
-      hint: `Check that this is the right MPC node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
+      hint: `Check that this is the right MPC node, and that it has the decryption key for key share epoch ${header.epoch} of ${header.wallet}.`,
     });
   }
   const encrypted = { enc: decodeBase64(enc), ciphertext: decodeBase64(ciphertext) };

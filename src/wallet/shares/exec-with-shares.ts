@@ -112,7 +112,10 @@ export function execWithShares(
       // Node keeps only descriptors 0 to 2 open across execve, so pass the file to the shell as descriptor 0.
       closeSync(0);
       if (openSync(path, constants.O_RDONLY) !== 0)
-        throw new QuorateError('bug', 'cannot reuse the standard input descriptor to pass the shares');
+        throw new QuorateError(
+          'bug',
+          'cannot pass the key shares to the MPC program: their temporary file did not open as file descriptor 0',
+        );
     } finally {
       unlinkSync(path);
     }

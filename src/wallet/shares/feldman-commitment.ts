@@ -72,7 +72,7 @@ function matchesCommitment<P extends Point<P>>(
   const scalar = parseScalar(share, byteOrder);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
     throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
-      hint: `The share must have 32 bytes, ${byteOrder}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
+      hint: `The share must have 32 bytes, ${byteOrder}-endian, and be between zero and the order of the group. This share has ${formatCount(share.length, 'byte', 'bytes')}.`,
     });
   }
   return curve.BASE.multiply(scalar).equals(computePublicShare(curve, points, header.index));

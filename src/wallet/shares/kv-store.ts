@@ -157,9 +157,13 @@ export function addEncryptedShareToList(
   const sameEpochEnvelope = existing.find((statement) => getEnvelopeEpoch(statement) === epoch);
   if (sameEpochEnvelope?.text === envelope.text) return existing;
   if (sameEpochEnvelope !== undefined) {
-    throw new QuorateError('epoch-conflict', `${wallet}: a different share is already stored for epoch ${epoch}`, {
-      hint: "Run quorate shares status to see each node's progress.",
-    });
+    throw new QuorateError(
+      'epoch-conflict',
+      `${wallet}: a different share is already stored for key share epoch ${epoch}`,
+      {
+        hint: "Run quorate shares status to see each node's progress.",
+      },
+    );
   }
   return [...existing, envelope].sort((a, b) => getEnvelopeEpoch(a) - getEnvelopeEpoch(b));
 }

@@ -40,7 +40,7 @@ export function addShareStatusStatements(
   if (!newStatements.every((one) => verified.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
-      `${wallet.name}: refusing to store signed statements that were not signed by an MPC node of this wallet`,
+      `${wallet.name}: refusing to store key share status statements that were not signed by an MPC node of this wallet`,
       {
         hint: "Check that quorate.yaml has this node's signing key.",
       },

@@ -120,7 +120,10 @@ export async function openNodeKeyFiles(home: string, wallet: string, credentials
       });
       const decryptor = await loadDecryptor(epoch);
       if (decryptor === undefined)
-        throw new QuorateError('file-missing', `${getEpochKeyPath(epoch)} disappeared after it was created`);
+        throw new QuorateError(
+          'file-missing',
+          `the key file ${getEpochKeyPath(epoch)} disappeared after it was created`,
+        );
       return decryptor.key;
     },
     epochs: async () => {

@@ -336,7 +336,7 @@ async function storeShare(
       throw shareRefreshConflictError(
         wallet,
         epoch,
-        'this node has already announced a share for this key share epoch, but it is missing from the KV store; use the next epoch number',
+        'this node has already reported storing a share for this key share epoch, but that share is missing from the KV store; use the next epoch number',
       );
     }
     await assertBelowEpochLimit(wallet, node, header);
@@ -350,7 +350,7 @@ async function storeShare(
     if (isSameShare(decrypted, header, share)) return { header: decrypted.header, envelope: decrypted.envelope };
     throw new QuorateError(
       'epoch-conflict',
-      `${wallet.name}, epoch ${epoch}: this node has already stored a different share for this epoch`,
+      `${wallet.name}, epoch ${epoch}: this node has already stored a different share for this key share epoch`,
       {
         hint: 'This share was not stored. All nodes must store shares from one run of the MPC protocol: use the next epoch number on all of them, or omit --epoch.',
       },

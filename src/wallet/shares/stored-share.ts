@@ -52,9 +52,13 @@ export async function withDecryptedShare<T>(
   const decryptor = await node.keys.opener(epochNumber);
   if (envelope === undefined || decryptor === undefined) {
     const missingItem = envelope === undefined ? 'share in its KV store' : 'private key';
-    throw new QuorateError('share-undecryptable', `${node.name} has no ${missingItem} for epoch ${epochNumber}`, {
-      hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
-    });
+    throw new QuorateError(
+      'share-undecryptable',
+      `${node.name} has no ${missingItem} for key share epoch ${epochNumber}`,
+      {
+        hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
+      },
+    );
   }
   const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (typeof epoch !== 'number' && !matchesCommittedShareHeader(wallet, epoch, envelope, header)) {

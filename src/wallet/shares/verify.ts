@@ -173,19 +173,19 @@ function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpo
     if (findings.length === 0)
       addFinding(
         'error',
-        `all nodes approved these shares, but the signed statements that describe the shares of ${formatNodesMissingFrom(epoch.staged)} are missing`,
+        `all nodes approved these shares, but no signed statement shows which shares were stored by ${formatNodesMissingFrom(epoch.staged)}`,
       );
   } else if (JSON.stringify(rebuiltRecord) === JSON.stringify(commitRecord))
     addFinding('ok', 'committed: all nodes signed their approval of these shares');
-  else addFinding('error', 'the shares that the nodes approved differ from the shares that they announced');
+  else addFinding('error', 'the shares that the nodes approved differ from the shares that they reported storing');
   const unacknowledged = formatNodesMissingFrom({
     has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name),
   });
   if (epoch.epoch === walletState.committed) {
     findings.push(
       unacknowledged === ''
-        ? walletFinding('acknowledgements', 'ok', 'acknowledged by all nodes', scope)
-        : walletFinding('acknowledgements', 'note', `not acknowledged by ${unacknowledged}`, scope),
+        ? walletFinding('acknowledgements', 'ok', 'all nodes acknowledged that they can read their shares', scope)
+        : walletFinding('acknowledgements', 'note', `shares not acknowledged as readable by ${unacknowledged}`, scope),
     );
   }
   return findings;
@@ -269,12 +269,12 @@ function envelopeFindings(
       ) {
         return report(
           'ok',
-          'its encrypted share was restored from a backup, and matches the share announced to the other nodes',
+          'its encrypted share was restored from a backup, and matches the share that it reported to the other nodes',
         );
       }
-      return report('error', 'its stored share differs from the share announced to the other nodes');
+      return report('error', 'its stored share differs from the share that it reported to the other nodes');
     }
-    return report('ok', 'its encrypted share matches the share announced to the other nodes');
+    return report('ok', 'its encrypted share matches the share that it reported to the other nodes');
   });
   return [...unreadable, ...epochResults];
 }

@@ -22,7 +22,7 @@ async function replaceKey(wallet: PlayedWallet, token: readonly string[] = []): 
 
 /** Has north report its loss, and restores its share of the committed epoch as the status advises. */
 async function restoreLostShare(wallet: PlayedWallet, epoch: number): Promise<void> {
-  assertFailed(await wallet.on('north', 'verify'), `for epoch ${epoch}`, 'quorate shares restore');
+  assertFailed(await wallet.on('north', 'verify'), `for key share epoch ${epoch}`, 'quorate shares restore');
   assertFailed(await wallet.on('north', 'refresh'), 'share-undecryptable');
   const advice = [`north cannot read its share of epoch ${epoch}`, 'quorate shares restore'];
   assertPrinted(await wallet.operator('refresh'), ...advice);

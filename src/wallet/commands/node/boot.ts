@@ -44,7 +44,7 @@ export const command = defineCommand({
     ...nodeOptions,
     ...walletOptions,
     ...inlineWalletOptions,
-    'exec': { description: `exec the program after --, which reads the shares as JSON from file descriptor 3` },
+    'exec': { description: 'exec the program named after "--"; it reads the shares as JSON from file descriptor 3' },
     'output': {
       value: 'FILE',
       description: 'write the shares as JSON to this new file on a tmpfs (mode 0600)',
@@ -65,7 +65,8 @@ export const command = defineCommand({
     },
     'acknowledgements': {
       value: 'FILE',
-      description: 'file from quorate shares status --export, for an MPC node that lost its local state',
+      description:
+        "for an MPC node that lost its local state: file with the nodes' signed status statements, from quorate shares status --export",
     },
   },
   examples: [

@@ -27,7 +27,7 @@ const options = {
   'signature': {
     value: 'HEX',
     description:
-      'signature (Ed25519, ECDSA or BIP 340) that proves the new key shares work. The MPC program must sign the "challenge" value that it gets from quorate node boot',
+      'signature (Ed25519, ECDSA or BIP 340) that proves the new key shares work. The MPC program must sign the "challenge" field of the JSON that quorate node boot passes to it',
   },
   'without-evidence': {
     description:

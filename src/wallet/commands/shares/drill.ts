@@ -58,7 +58,7 @@ export const command = defineCommand({
     } else {
       throw new QuorateError(
         'usage',
-        `checking backup drills requires a quorate.yaml that defines the wallet ${name}`,
+        `checking the custodians' drill records requires a quorate.yaml that defines the wallet ${name}`,
         {
           hint: "Specify quorate.yaml with --config: its signing keys authenticate the backup manifest and the custodians' keys.",
         },
@@ -81,11 +81,13 @@ async function drill(
   const { gpg, sshKeygen } = await context.programs();
   const custodian = findBackupCustodian(signed.manifest, name);
   if (key !== undefined && (await sshKeygen.fingerprint(key, signal)) !== custodian.ssh) {
+    if (custodian.ssh === undefined) {
+      throw new QuorateError('key-unusable', `the backup lists no SSH key for ${custodian.name}`, {
+        hint: 'Omit --key, and add "ssh:" to the custodian in quorate.yaml for the next backup.',
+      });
+    }
     throw new QuorateError('key-unusable', `this SSH key does not match ${custodian.name}'s key in the backup`, {
-      hint:
-        custodian.ssh === undefined
-          ? 'The backup has no SSH key for this custodian. Omit --key, and add "ssh:" to the custodian in quorate.yaml for the next backup.'
-          : `Use the key with the fingerprint ${custodian.ssh}.`,
+      hint: `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
   announceGpgPrompt(context, { owner: custodian.name, object: 'the backup piece' });

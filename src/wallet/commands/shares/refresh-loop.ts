@@ -193,7 +193,7 @@ export async function runRefreshSteps(
     if (completed.some(({ did, epoch }) => did === step.did && epoch === step.epoch)) {
       throw new QuorateError(
         'outcome-unknown',
-        `${node.name} ${describeStep(step)}, but its KV store does not show this step`,
+        `${node.name} ${describeStep(step)}, but its KV store has no record of that share refresh step`,
         {
           hint: "Check in Vault's policies whether another client can write to the KV store, and try again. Nothing is lost.",
         },

@@ -45,8 +45,8 @@ export const command = defineCommand({
     abandon: {
       value: 'EPOCH',
       description:
-        'with --node: cancel the refresh to this epoch (version of the key shares), unless this node has approved it. ' +
-        'If all nodes have approved it but this node has lost its share, let the other nodes continue without that share',
+        'with --node: cancel the refresh to this epoch (version of the key shares), unless this node has approved the new shares. ' +
+        'Second use: if all nodes have approved the new shares but this node has lost its own, let the other nodes continue without that share',
     },
     republish: {
       description:
@@ -124,7 +124,7 @@ async function copyStatements(
       if (collected.storeErrors.size > 0) return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
-    if (previousStatements === undefined) context.output.say('waiting for the nodes');
+    if (previousStatements === undefined) context.output.say('waiting for the MPC nodes');
     if (!isDeepStrictEqual(previousStatements, collected.statements)) intervalMs = INITIAL_POLL_INTERVAL_MS;
     previousStatements = collected.statements;
     await sleepUnlessCancelled(intervalMs, context.signal);

@@ -67,7 +67,7 @@ export const command = defineCommand({
       return undefined;
     }
     if ([...wallet.nodes.values(), ...(wallet.formerKeys ?? []).map((one) => one.key)].includes(key)) {
-      throw new QuorateError('usage', 'this key belongs to another node, or is a former signing key', {
+      throw new QuorateError('usage', 'the key given with --key belongs to another node, or is a former signing key', {
         hint: 'Create a new signing key with quorate shares enroll, in a folder that has none.',
       });
     }

@@ -14,7 +14,7 @@ export const shareEpochOption = {
   epoch: {
     value: 'N',
     description:
-      'version number (epoch) of the new key share (default: the next one; an unfinished refresh is abandoned)',
+      'version number (epoch) of the new key share. Without --epoch, this node uses the next number, and abandons its earlier refresh attempts that it has not approved',
   },
 } as const;
 

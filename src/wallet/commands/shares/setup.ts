@@ -38,7 +38,7 @@ export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
     ...walletOptions,
-    'node': { value: 'NAME', repeat: true, description: 'only this MPC node; can be repeated' },
+    'node': { value: 'NAME', repeat: true, description: 'set up only this MPC node; can be repeated' },
     'check': { description: 'change nothing; exit 5 if a server differs from quorate.yaml' },
     'yes': { description: 'apply the changes without asking' },
     'secret-ids': {

@@ -15,7 +15,8 @@ export const command = defineCommand({
     ...walletOptions,
     export: {
       value: 'FILE',
-      description: "write the contents of all nodes' KV stores to this file, for a node that has lost its local state",
+      description:
+        "write the signed status statements from all nodes' KV stores to this file, for a node that has lost its local state",
     },
   },
   examples: [
@@ -34,7 +35,7 @@ export const command = defineCommand({
       const unreadNodes = [...collected.storeErrors.keys()];
       if (unreadNodes.length > 0) {
         context.output.warn(
-          `the export has no data from the KV store of ${unreadNodes.join(', ')}: to boot from this file, an MPC node needs the data of all other nodes`,
+          `the --export file lacks the signed status statements from the KV store of ${unreadNodes.join(', ')}. quorate node boot --acknowledgements needs the statements from all other nodes' KV stores.`,
         );
       }
     }

@@ -103,7 +103,7 @@ async function readStoreContents({
   if (store === undefined) {
     const error = isQuorateError(connectionError)
       ? connectionError
-      : new QuorateError('server-unreachable', 'the server is unreachable');
+      : new QuorateError('server-unreachable', "the node's Vault server is unreachable");
     return { node, statements: error, envelopes: error };
   }
   const [statements, envelopes] = await Promise.all([

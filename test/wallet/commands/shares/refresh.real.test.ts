@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { reseal, unsealAll } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { mountKv } from '../../../support/kv.ts';
+import { unwrap } from '../../../support/operations.ts';
 import { type Ended, errorCode, startQuorate } from '../../../support/quorate.ts';
 import {
   asNode,
@@ -185,7 +186,10 @@ describe('key shares of two nodes on two clusters', () => {
     const versions = [at((await ask('GET', 'metadata')).body, 'data', 'current_version')];
     await ask('DELETE', 'data');
     const lost = await step('north');
-    expect([lost.status, lost.stderr]).toEqual([5, expect.stringContaining('no share in its KV store for epoch 4')]);
+    expect([lost.status, unwrap(lost.stderr)]).toEqual([
+      5,
+      expect.stringContaining('no share in its KV store for key share epoch 4'),
+    ]);
     expect(lost.stderr).toContain('share-undecryptable');
     await ask('POST', 'undelete', { versions });
     expect((await step('north')).status).toBe(0);

@@ -59,7 +59,7 @@ describe('with the logins and policies that setup makes', () => {
     const verified = await verify();
     expect(verified.status).toBe(0);
     expect(texts(verified.value)).toContainEqual(
-      'good south its encrypted share matches the share announced to the other nodes',
+      'good south its encrypted share matches the share that it reported to the other nodes',
     );
     const path = 'mpc/data/treasury/envelopes';
     const kept = await shared().asRoot('south', 'GET', path);
