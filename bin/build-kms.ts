@@ -56,7 +56,7 @@ const header = (mainLength: number): string =>
       `unset ${HOSTILE.join(' ')}`,
       'ulimit -c 0',
       'umask 077',
-      `[ -x '${NODE_MARK}' ] || ${say(`there is no Node at ${NODE_MARK}; quorate hsm plugin install puts this plugin in place`)}`,
+      `[ -x '${NODE_MARK}' ] || ${say(`there is no Node at ${NODE_MARK}; install this plugin with quorate hsm plugin install`)}`,
       `export ${MALLOC}`,
       `exec '${NODE_MARK}' ${FLAGS} -e '${start(mainLength)}' "$0" "$@" 3>&2`,
     ].join('; '),

@@ -132,7 +132,7 @@ async function checkPinSource(
   const file = await readFilePermissions(source.path);
   // A missing credential is reported later, when the PIN is read.
   if (isSystemdCredential(source.path, env))
-    return file === undefined ? [] : [okFinding(PIN_CHECK, `${source.path}, a systemd credential`)];
+    return file === undefined ? [] : [okFinding(PIN_CHECK, `read from the systemd credential ${source.path}`)];
   if (file === undefined) {
     return [
       errorFinding(

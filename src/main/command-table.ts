@@ -115,7 +115,7 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
   },
   'root-token': {
     group: 'Run key ceremonies',
-    summary: 'Generate a root token for one plan, then revoke it',
+    summary: 'Generate a root token for listed actions, then revoke it',
     load: () => import('../ceremony/commands/root-token.ts'),
   },
   'migrate-seal': {
@@ -321,7 +321,7 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         load: () => import('../wallet/commands/shares/list.ts'),
       },
       'status': {
-        summary: "Show a wallet's key shares and the failures it survives",
+        summary: "Show a wallet's key shares and which losses the wallet survives",
         load: () => import('../wallet/commands/shares/status.ts'),
       },
       'verify': {

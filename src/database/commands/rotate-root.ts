@@ -239,7 +239,7 @@ async function selectTestRole(
     }
     if (isOwnRole === undefined) {
       context.output.warn(
-        `cannot read ${connection.mount}/roles/${name}: its credential tests the new password only if the role belongs to the connection ${connection.name}`,
+        `cannot read ${connection.mount}/roles/${name} to check that the role belongs to the connection ${connection.name}. A role of another connection does not test the new password.`,
       );
     }
     return name;
@@ -270,7 +270,7 @@ async function confirmRepair(
     });
   }
   context.output.say(`Vault has no working password for ${username}.`);
-  context.output.say('The --second-admin account can set a new one, which only Vault will know.');
+  context.output.say('The --second-admin account can set a new password, which only Vault will know.');
   await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
 

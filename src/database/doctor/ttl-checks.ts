@@ -102,7 +102,10 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
   }
   if (findings.length === 0)
     findings.push(
-      okFinding('lease', `${formatCount(leases.length, 'active lease', 'active leases')} on this mount, none overdue`),
+      okFinding(
+        'lease',
+        `${formatCount(leases.length, 'active lease', 'active leases')} on this mount, none overdue for revocation`,
+      ),
     );
   return findings;
 }

@@ -131,9 +131,13 @@ async function assertRootsCoverPodHosts(deployments: readonly MpcNodeDeployment[
     );
     const host = getPodHostName(deployment);
     if (names.includes(host)) continue;
-    throw new QuorateError('policy', `the tls-root of ${node} does not cover its Kubernetes host name, ${host}`, {
-      hint: `Recreate it on ${node}: quorate node tls ${wallet} --root --name ${host}`,
-    });
+    throw new QuorateError(
+      'policy',
+      `${node}'s TLS root certificate (tls-root) does not cover the node's Kubernetes host name, ${host}`,
+      {
+        hint: `Recreate the certificate on ${node}: quorate node tls ${wallet} --root --name ${host}`,
+      },
+    );
   }
 }
 

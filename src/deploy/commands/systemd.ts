@@ -26,12 +26,13 @@ export const command = defineCommand({
     'quorate': { value: 'PATH', description: 'path of quorate on the target host (default: /usr/bin/quorate)' },
     'unit': {
       value: 'UNIT',
-      description: 'unit to generate: node (default), or with --tls also renewal or timer',
+      description:
+        'unit to generate: "node" (default) runs the MPC program, "renewal" renews its TLS certificate, and "timer" schedules the renewal; the last two require --tls',
     },
     'reload': {
       value: 'SIGNAL',
       description:
-        'with --tls, for the node and renewal units: signal to send to the program when its certificate is renewed',
+        'with --tls: signal to send to the MPC program when its certificate is renewed; specify it for both --unit node and --unit renewal',
     },
     'program-notifies': { description: 'the program notifies systemd itself when it is ready (sd_notify)' },
   },

@@ -86,7 +86,7 @@ function checkExemptions(
     ),
   );
   if (unlimited.length > 0)
-    return errorFinding(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
+    return errorFinding(RATE_LIMIT_CHECK, `does not apply to these exempt paths: ${unlimited.join(', ')}`, PLAN_HINT);
   if (others.length > 0)
     return warningFinding(checkId, `the rate limit configuration also exempts ${others.join(', ')}`, PLAN_HINT);
   return okFinding(checkId, 'are exempt from rate limits');
@@ -98,10 +98,10 @@ function checkQuota(checkId: DiagnosticCheckId, expected: ResponseFields, actual
   const perSecond = ({ rate, interval }: ResponseFields): number =>
     Number(rate) / Number.parseInt(String(interval), 10);
   if (!fieldMatchesReadBack('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
-    return errorFinding(checkId, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
+    return errorFinding(checkId, 'applies to a different API path or auth role than quorate.yaml specifies', PLAN_HINT);
   }
   if (['rate', 'interval'].every((key) => fieldMatchesReadBack(key, expected[key], actual))) {
-    return okFinding(checkId, `allows each client address ${describe(actual)}, in every network`);
+    return okFinding(checkId, `allows ${describe(actual)} from each client address, regardless of its network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;
   // A lower rate still protects the servers.

@@ -8,7 +8,7 @@ export const execOptions = {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'issue a database credential from this role; to add a second: --db reports,prefix=REPORTS_; other settings: target, preset, env, file, database-ca, prove-at',
+      'issue a database credential from this role; to add a second: --db reports,prefix=REPORTS_. To set --target, --preset, --env, --file, --database-ca or --prove-at for one role, append it like prefix, without the leading dashes',
   },
   'kv': {
     value: 'PATH#FIELD=NAME',

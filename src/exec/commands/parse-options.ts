@@ -125,7 +125,7 @@ function assertConsistent(spec: ParsedExecOptions, values: ExecOptionValues): vo
     const option = spec.reloadSignal === undefined ? '--on-expiry replace' : '--reload';
     throw new QuorateError(
       'usage',
-      `${option} needs a credential in replaceable files: --cert, --db with --file, as=file, or --watch`,
+      `${option} needs either --watch or a credential in a file that quorate can replace (--cert, --ssh, --db with --file, or --read or --write with as=file)`,
       {
         hint: 'For a program that reads environment variables, use --on-expiry restart.',
       },

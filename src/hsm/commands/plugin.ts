@@ -44,7 +44,7 @@ export const command = defineCommand({
     output.say(
       `${output.paint.good('ok')}    ${installed.path} ${installed.unchanged ? 'was already installed' : 'installed'}`,
     );
-    output.say(`      It runs with ${installed.node}.`);
+    output.say(`      The plugin runs with the Node.js at ${installed.node}.`);
     if (installed.closed !== undefined) {
       output.warn(
         `the path to Node.js includes ${installed.closed}, which is not accessible to all users. If the server's user cannot access it, choose another Node.js with --node.`,

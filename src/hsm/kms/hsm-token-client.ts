@@ -121,7 +121,8 @@ export class HsmTokenClient {
   }
 
   #start(): HsmTokenWorker {
-    if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
+    if (this.#closed)
+      throw new QuorateError('hsm-failed', 'the seal plugin has already closed its connection to the HSM token');
     const data = { settings: this.settings, pins: this.#pins, timeoutMs: this.#timeoutMs };
     const kind = canLoadInProcess(this.settings.lib) ? this.#kind : 'process';
     const worker = new HsmTokenWorker(kind, this.#program, data, {

@@ -66,7 +66,7 @@ export const command = defineCommand({
         const stdout = (await job.output) ?? new Uint8Array();
         try {
           if (secret === undefined)
-            throw new QuorateError('bug', 'the rotation program finished before the secret was read');
+            throw new QuorateError('bug', 'the rotation program exited before quorate had read the secret to rotate');
           const fields = parseProgramOutput(programArguments[0] ?? '', exit, stdout);
           const version = await storeOrUndo(context, secret, fields, () =>
             runUndoProgram(context, values.undo, env, stdout),

@@ -148,7 +148,7 @@ it.skipIf(process.getuid?.() !== 0)('tries library and plugin as the user of the
   const found = await asNobody();
   await promisify(execFile)('chown', ['-R', 'root', hsm.folder]);
   // Without systemd's access list only the plugin, as that user, finds that it cannot read the PIN.
-  expect(found).toMatch(/^ok PIN: .*, a systemd credential$/m);
+  expect(found).toMatch(/^ok PIN: read from the systemd credential .+$/m);
   expect(found).toMatch(/^ok key "seal": /m);
   expect(found).toMatch(/^fault round trip: /m);
   expect(await readdir(scratch)).toEqual([]);

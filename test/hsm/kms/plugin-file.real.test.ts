@@ -45,7 +45,7 @@ describe('the plugin file', () => {
     const bytes = (await readFile(program.path)).toString('latin1').replaceAll(process.execPath, '/nowhere/node');
     await writeFile(path, bytes, { encoding: 'latin1', mode: 0o755 });
     await expect(KmsPluginClient.launch({ command: path, env: {} })).rejects.toMatchObject({
-      message: 'quorate-kms: there is no Node at /nowhere/node; quorate hsm plugin install puts this plugin in place',
+      message: 'quorate-kms: there is no Node at /nowhere/node; install this plugin with quorate hsm plugin install',
     });
   });
 
