@@ -1,8 +1,8 @@
-import { formatCount } from '../../core/text-layout.ts';
 import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireClusterLeader } from '../cluster/active-node.ts';
 import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
@@ -24,8 +24,8 @@ import { getRequestedKeyOperationKind, type CustodianTask } from './action-reque
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
-/** The caveat about tickets that the record and its report contain. */
 const REVOCATIONS_CHECK = 'tickets-revoked';
+/** The caveat about tickets that the record and its report contain. */
 const TICKET_USE_NOTE =
   'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
 
