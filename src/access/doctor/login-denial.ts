@@ -1,15 +1,10 @@
 import { connect } from 'node:net';
 import { isInNetwork } from '../../core/cidr.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
-import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 
 const CONNECT_TIMEOUT_MS = 3000;
-
-/** Reports whether a login got the server's own 403, its only response to a disallowed network for cert and JWT roles. */
-export const isPermissionDenied = ({ status, errors }: VaultResponse): boolean =>
-  status === 403 && errors.some((line) => line.includes('permission denied'));
 
 export const createExpectedDenialFinding = (networks: readonly string[]): Finding =>
   okFinding('login', `login from this machine denied, as expected: the role is restricted to ${networks.join(', ')}`);

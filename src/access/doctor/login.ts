@@ -4,12 +4,12 @@ import type { Secret } from '../../core/secret.ts';
 import { writePath } from '../../vault/api/node-vault-commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { isClientCertificateMissing, explainCertLoginFailure } from '../../vault/auth/cert.ts';
-import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-request.ts';
+import { LoginPermissionDeniedError, type LoginResult, sendLoginRequest } from '../../vault/auth/login-request.ts';
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
 import type { ApiKeyManager } from '../api-key-client-interface.ts';
-import { createExpectedDenialFinding, evaluateLoginDenial, isPermissionDenied } from './login-denial.ts';
+import { createExpectedDenialFinding, evaluateLoginDenial } from './login-denial.ts';
 import type { TestTokenRevoker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {
@@ -123,17 +123,16 @@ export const createCertLoginAttempt =
   async (peer, options) => {
     const certPeer = connectPeer({ ...peer.settings, ...tlsSettings });
     const explainFailure = explainCertLoginFailure(certPeer, { method: 'cert', mount, role });
-    const outcome = { isUnseen: false, isDenied: false };
+    const outcome = { isUnseen: false };
     try {
       const path = writePath('certLoginAtMount', { mount_point: mount });
       return await sendLoginRequest(certPeer, path, { name: role }, options, (reply) => {
         outcome.isUnseen = isClientCertificateMissing(reply);
-        outcome.isDenied = isPermissionDenied(reply);
         return explainFailure(reply);
       });
     } catch (error) {
       if (outcome.isUnseen) return 'unseen';
-      if (outcome.isDenied && isQuorateError(error, 'denied')) return 'denied';
+      if (error instanceof LoginPermissionDeniedError) return 'denied';
       throw error;
     } finally {
       certPeer.close();

@@ -1,11 +1,10 @@
 import { type AuthMethodSettings, parseLoginOption } from '../../config/auth-methods.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { QuorateError } from '../../core/errors.ts';
 import { loginWithJwt } from '../../vault/auth/jwt.ts';
-import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
+import { LoginPermissionDeniedError } from '../../vault/auth/login-request.ts';
 import type { AccessSetupFile } from '../setup-file-schema.ts';
 import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
-import { isPermissionDenied } from './login-denial.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
 const HINT =
@@ -62,32 +61,12 @@ const createCertFileLoginAttempt =
 const createJwtLoginAttempt =
   (auth: AuthMethodSettings<'jwt'>, env: Environment, isBound: boolean): TestLoginMethod['attempt'] =>
   async (peer, options) => {
-    const outcome = { isDenied: false };
-    const observedPeer = observeResponses(peer, (response) => {
-      outcome.isDenied = isPermissionDenied(response);
-    });
     // The clock check after a rejected JWT creates no token, so it must not count as a login request.
-    const loginPeer = { ...observedPeer, health: () => peer.health() };
+    const loginPeer = { ...peer, health: () => peer.health() };
     try {
       return await loginWithJwt(loginPeer, auth, { env, home: '' }, { ...options, ...NO_RETRY });
     } catch (error) {
-      if (isBound && outcome.isDenied && isQuorateError(error, 'denied')) return 'denied';
+      if (isBound && error instanceof LoginPermissionDeniedError) return 'denied';
       throw error;
     }
   };
-
-/** Returns a peer whose sessions pass each `request` response to `onResponse`. A login's error does not contain it. */
-const observeResponses = (peer: Peer, onResponse: (response: VaultResponse) => void): Peer => ({
-  ...peer,
-  session(token) {
-    const session = peer.session(token);
-    return {
-      ...session,
-      async request(...parameters) {
-        const response = await session.request(...parameters);
-        onResponse(response);
-        return response;
-      },
-    };
-  },
-});

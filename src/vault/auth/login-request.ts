@@ -69,6 +69,9 @@ export function findNoActiveNodeError({ name }: Peer, { status, errors }: VaultR
   });
 }
 
+/** The server itself answered a login with 403, its only response to a disallowed network for cert and JWT roles. */
+export class LoginPermissionDeniedError extends QuorateError {}
+
 function toLoginError(peer: Peer, path: string, response: VaultResponse): QuorateError {
   const hasError = (text: RegExp): boolean => response.errors.some((line) => text.test(line));
   if (response.status === 400 && hasError(/\binvalid\b.*\b(id|password|credential)/i)) {
@@ -76,13 +79,15 @@ function toLoginError(peer: Peer, path: string, response: VaultResponse): Quorat
       hint: 'Check that the credentials are correct, and not used up or expired.',
     });
   }
+  const isPermissionDenied = response.status === 403 && hasError(/permission denied/);
+  const ErrorClass = isPermissionDenied ? LoginPermissionDeniedError : QuorateError;
   if (hasError(/CIDR/)) {
-    return new QuorateError('denied', `${peer.name} does not allow login at ${path} from this machine's address`, {
+    return new ErrorClass('denied', `${peer.name} does not allow login at ${path} from this machine's address`, {
       hint: "Run the command from a network in the role's bound CIDRs, or add this network to them.",
     });
   }
   if (response.status === 403) {
-    return new QuorateError('denied', `${peer.name} denied POST ${path}: ${response.errors.join('; ')}`, {
+    return new ErrorClass('denied', `${peer.name} denied POST ${path}: ${response.errors.join('; ')}`, {
       hint: `Check that the auth method is enabled at this mount, in this namespace: ${getVaultCliName()} auth list.`,
     });
   }
