@@ -3,8 +3,9 @@ import { Secret } from '../core/secret.ts';
 import { apiCall, endpointPath } from '../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
 import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';
-import { getResponseSection, getResponseData, type ResponseFields } from '../vault/responses/parse.ts';
+import { getResponseSection, getResponseData } from '../vault/responses/parse.ts';
 import {
+  hasTokenExpiry,
   isRootToken,
   isTokenReplacedByVaultAgent,
   lookUpOwnToken,
@@ -243,10 +244,6 @@ interface TokenAbilities {
   /** The expiry in milliseconds since 1970, if the token expires and cannot be renewed. */
   readonly finalExpiry: number | undefined;
 }
-
-/** Reports whether a looked-up token expires. The TTL alone cannot tell: it is also 0 in a token's last second. */
-export const hasTokenExpiry = (token: ResponseFields): boolean =>
-  Number(token['ttl'] ?? 0) !== 0 || typeof token['expire_time'] === 'string';
 
 async function inspectToken(session: VaultTokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
   const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));

@@ -8,14 +8,13 @@ import {
 } from '../../core/diagnostic-finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { hasTokenExpiry } from '../../credentials/child-token.ts';
 import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
 import type { VaultSession } from '../vault-session.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
-import { lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
+import { hasTokenExpiry, lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
 
 /** A role's TTLs on the server, in seconds. 0 means the mount's default. */
 export interface RoleTtls {

@@ -27,6 +27,10 @@ export async function lookUpOwnToken(session: Requester, options?: VaultRequestO
   return getResponseData(response);
 }
 
+/** Reports whether a looked-up token expires. The TTL alone cannot tell: it is also 0 in a token's last second. */
+export const hasTokenExpiry = (token: ResponseFields): boolean =>
+  Number(token['ttl'] ?? 0) !== 0 || typeof token['expire_time'] === 'string';
+
 export const isRootToken = ({ policies }: ResponseFields): boolean =>
   Array.isArray(policies) && policies.includes('root');
 
@@ -68,10 +72,7 @@ export async function renewOwnToken(
   if (isPastMaximum || isTokenRejected(response)) return { ttlMs: 0, isFinal: true };
   if (response.status === 400 || (response.status === 403 && response.errors.length > 0)) {
     const token = await lookUpOwnToken(session, options);
-    const seconds = Number(token['ttl'] ?? 0);
-    // The TTL is also 0 in a token's last second. Only a token that never expires has no expiry time.
-    const neverExpires = seconds === 0 && typeof token['expire_time'] !== 'string';
-    return { ttlMs: neverExpires ? Infinity : seconds * 1000, isFinal: true };
+    return { ttlMs: hasTokenExpiry(token) ? Number(token['ttl'] ?? 0) * 1000 : Infinity, isFinal: true };
   }
   if (response.status !== 200) throw toResponseError('the server', `POST ${RENEW_PATH}`, response);
   const ttlMs = Number(getResponseSection(response, 'auth')['lease_duration'] ?? 0) * 1000;
