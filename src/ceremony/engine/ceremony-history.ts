@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
 import { isRestorePending, isSnapshotRestored } from '../kinds/restore/snapshot-restore-plan.ts';
 import { type CeremonyLockHolder, isLockRecordedAsHeld } from '../cluster/ceremony-lock.ts';
-import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
+import { isCeremonyComplete, type RecordLineByEventName, type RecordLine } from '../record/events.ts';
 import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 import { upgradeLegacyLine } from '../record/legacy-events.ts';
@@ -93,7 +93,7 @@ async function readRecordedCeremony(folder: string): Promise<PastCeremony> {
 }
 
 async function classifyCeremony(folder: string, lines: readonly RecordLine[]): Promise<RecordedCeremonyState> {
-  if (lines.at(-1)?.event === 'ceremony.closed') return 'finished';
+  if (isCeremonyComplete(lines)) return 'finished';
   if ((await readRecordFolderLockState(folder)) === 'held') return 'under way';
   return nothingHappened(lines) && (await hasOnlyRecordAndScript(folder)) ? 'nothing happened' : 'unfinished';
 }

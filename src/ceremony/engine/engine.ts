@@ -22,7 +22,7 @@ import {
 } from './load-ceremony-script.ts';
 import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-ceremony-conflicts.ts';
 import { extractAuditHmacInput, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
-import { filterRecordLines, getCeremonyOpenedEvent, type RecordEvent } from '../record/events.ts';
+import { isCeremonyComplete, filterRecordLines, getCeremonyOpenedEvent, type RecordEvent } from '../record/events.ts';
 import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
 import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
 import { sha256 } from '../record/line-format.ts';
@@ -162,7 +162,7 @@ async function reopenRecordAndRun(
         },
       );
     }
-    if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
+    if (isCeremonyComplete(recorder.lines)) {
       // The ceremony was interrupted after it closed: finalise the folder and report success.
       if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
       return buildOutcome(folder, recorder);

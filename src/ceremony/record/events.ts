@@ -270,6 +270,9 @@ export function getCeremonyOpenedEvent([first]: readonly RecordLine[]): RecordLi
   });
 }
 
+/** Reports whether a record ends with the ceremony's closing line. */
+export const isCeremonyComplete = (lines: readonly RecordLine[]): boolean => lines.at(-1)?.event === 'ceremony.closed';
+
 /** Returns the recorded checks with this code, in order. */
 export function findRecordedChecks(
   lines: readonly RecordLine[],

@@ -1,5 +1,11 @@
 import { posix } from 'node:path';
-import { findRecordedChecks, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
+import {
+  isCeremonyComplete,
+  findRecordedChecks,
+  type RecordLineByEventName,
+  filterRecordLines,
+  type RecordLine,
+} from './events.ts';
 
 /** The shares that a ceremony issued together. A restarted rotation issues another set, into a separate folder. */
 export interface IssuedShareSet {
@@ -19,7 +25,7 @@ export function listIssuedShareSets(lines: readonly RecordLine[]): readonly Issu
   const validSet = findRecordedChecks(lines.slice(last), VALID_SHARE_SET_CHECK).findLast(({ ok }) => ok)?.facts?.[
     'set'
   ];
-  const complete = lines.at(-1)?.event === 'ceremony.closed';
+  const complete = isCeremonyComplete(lines);
   const newestState = validSet === 'old' ? 'void' : validSet === 'new' || complete ? 'valid' : 'pending';
   return folders.map((folder, index) => ({ folder, state: index < folders.length - 1 ? 'void' : newestState }));
 }

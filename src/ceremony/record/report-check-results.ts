@@ -1,5 +1,11 @@
 import { renderDefinitionList, type Html, safeHtml, renderHtmlTable, renderNoWrapHtmlSpan } from '../../core/html.ts';
-import { type RecordEventName, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
+import {
+  isCeremonyComplete,
+  type RecordEventName,
+  type RecordLineByEventName,
+  filterRecordLines,
+  type RecordLine,
+} from './events.ts';
 import { formatTimeOfDay, renderFieldValue } from './report-events.ts';
 
 type Checks = readonly RecordLineByEventName<'check'>[];
@@ -28,7 +34,7 @@ export function groupChecksByPhase(lines: readonly RecordLine[]): Record<'openin
   const checks = filterRecordLines(lines, 'check');
   const start = filterRecordLines(lines, 'step.started')[0]?.seq ?? Infinity;
   const lastAction = lines.findLast(({ event }) => !BOOKKEEPING_EVENTS.has(event))?.seq ?? 0;
-  const isComplete = lines.at(-1)?.event === 'ceremony.closed';
+  const isComplete = isCeremonyComplete(lines);
   const isClosing = ({ seq, step }: RecordLineByEventName<'check'>): boolean =>
     isComplete && seq > lastAction && step === checks.at(-1)?.step;
   const later = checks.filter(({ seq }) => seq > start);

@@ -16,7 +16,7 @@ import {
 } from '../../remote/auto-issue-custodian-tokens.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
-import { getCeremonyOpenedEvent } from '../../record/events.ts';
+import { isCeremonyComplete, getCeremonyOpenedEvent } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
@@ -158,7 +158,7 @@ interface CeremonySummary {
 async function readCeremonySummary(path: string): Promise<CeremonySummary> {
   const { lines } = await readRecord((await locateRecord(path)).record);
   const { id, cluster } = getCeremonyOpenedEvent(lines);
-  const isComplete = lines.at(-1)?.event === 'ceremony.closed';
+  const isComplete = isCeremonyComplete(lines);
   return { ceremony: id, cluster, isComplete, accessors: listCustodianTokenAccessors(lines) };
 }
 

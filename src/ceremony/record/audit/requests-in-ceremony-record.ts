@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import type { RecordLine } from '../events.ts';
+import { isCeremonyComplete, type RecordLine } from '../events.ts';
 import { extractAuditHmacInput } from './audit-hmacs.ts';
 import type { AuditedRequest } from './requests-in-audit-log.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
@@ -75,7 +75,7 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
     ...(first?.event === 'ceremony.opened' ? { id: first.id, kind: first.kind } : { id: '', kind: '' }),
     from: times[0] ?? 0,
     to: times.at(-1) ?? 0,
-    closed: lines.at(-1)?.event === 'ceremony.closed',
+    closed: isCeremonyComplete(lines),
     peers: new Set(lines.flatMap((line) => ('peer' in line && line.peer !== undefined ? [line.peer] : []))),
     calls,
     snapshots: lines.flatMap(({ event }, index) =>
