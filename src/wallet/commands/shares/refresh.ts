@@ -109,11 +109,14 @@ async function copyStatements(
   // An unread KV store may hold the latest commit record, so each store's first successful read counts towards the
   // starting epoch. Until a store has been read, its error prevents a successful exit.
   let firstReads = new Map<string, readonly PublishedShareStatusStatement[]>();
+  let startEpoch = 0;
   for (let intervalMs = INITIAL_POLL_INTERVAL_MS; ; intervalMs = nextPollInterval(intervalMs)) {
     const collected = await syncShareStatusStatements(wallet, reached, check);
     const status = computeWalletStatus(wallet, computeWalletState(wallet, collected.statements));
-    firstReads = new Map([...collected.lists, ...firstReads]);
-    const startEpoch = computeWalletState(wallet, mergeShareStatusStatements(wallet, ...firstReads.values())).committed;
+    if ([...collected.lists.keys()].some((node) => !firstReads.has(node))) {
+      firstReads = new Map([...collected.lists, ...firstReads]);
+      startEpoch = computeWalletState(wallet, mergeShareStatusStatements(wallet, ...firstReads.values())).committed;
+    }
     const targetEpoch = startEpoch + (waitForNextEpoch ? 1 : 0);
     const isDone = status.settled && status.committed >= targetEpoch;
     if (isDone || Date.now() >= deadline) {
