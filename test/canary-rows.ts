@@ -128,6 +128,7 @@ export const ROWS: readonly Row[] = [
   row('custodian enroll', '--cluster', 'prod', '--holder', 'Alice Example', '--pgp-share', 'pgp'),
   row('custodian enroll', '--merge', 'share', 'token'),
   row('custodian sign', 'share', '--key', 'password', '--as', 'Alice Example'),
+  row('custodian ticket', 'record', '--end', '--login', 'approle,role-id=TOKEN,secret=SHARE'),
   row('custodian ticket', 'record', '--holder', 'TOKEN', '--cidr', 'SHARE', '--output', 'ticket'),
   row('custodian verify', 'token', '--allowed-signers', 'password'),
   row('db creds', 'app', '--address', 'https://127.0.0.1:1'),
