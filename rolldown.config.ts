@@ -67,6 +67,8 @@ const separateOpenpgp: Plugin = {
     mkdirSync(to, { recursive: true });
     cpSync(join(from, 'dist/node/openpgp.min.cjs'), join(to, 'openpgp.cjs'));
     cpSync(join(from, 'LICENSE'), join(to, 'LICENSE'));
+    // The LGPL is a set of permissions added to the GPL, and requires both texts (section 4b).
+    cpSync(join(root, 'bin/GPL-3.0.txt'), join(to, 'GPL-3.0.txt'));
     cpSync(join(from, 'package.json'), join(to, 'package.json'));
   },
 };
