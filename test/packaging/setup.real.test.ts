@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
+import { openTerminal } from '../support/terminal.ts';
 
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, '../..');
@@ -16,13 +17,15 @@ const ROOT = join(import.meta.dirname, '../..');
 const trash: string[] = [];
 let checkout: string;
 let programs: string;
+let env: Record<string, string>;
 
 beforeEach(async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-setup-'));
   trash.push(folder);
   [checkout, programs] = [join(folder, 'checkout'), join(folder, 'programs')];
+  env = { PATH: programs, HOME: checkout };
   await mkdir(programs);
-  for (const part of ['bin', 'package.json', 'package-lock.json']) {
+  for (const part of ['bin', 'test/setup', 'package.json', 'package-lock.json']) {
     await cp(join(ROOT, part), join(checkout, part), { recursive: true });
   }
   const tools = ['sh', 'cat', 'sha256sum', 'cut', 'dirname', 'mkdir', 'rm', 'mv', 'cp', 'id', 'sort', 'tr', 'uname'];
@@ -42,7 +45,6 @@ const oldNode = ({ platform = 'linux-x64', usesMusl = false } = {}): Promise<voi
   program('node', `case $* in *glibc*) echo ${usesMusl} ;; *arch*) echo ${platform} ;; *) echo v18.20.4 ;; esac`);
 
 async function setup(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
-  const env = { PATH: programs, HOME: checkout };
   return run('/bin/sh', [join(checkout, 'bin/setup'), ...args], { env }).then(
     (done) => ({ code: 0, ...done }),
     (error: unknown) => error as { code: number; stdout: string; stderr: string },
@@ -112,9 +114,7 @@ describe('bin/setup', () => {
     await copySource();
     await Promise.all(['gcc', 'g++'].map((name) => program(name, 'exit 1')));
     await setup('--code');
-    const { stderr } = await run('/bin/sh', [join(checkout, 'bin/prepare')], {
-      env: { PATH: programs, HOME: checkout },
-    });
+    const { stderr } = await run('/bin/sh', [join(checkout, 'bin/prepare')], { env });
     expect(stderr).toMatch(/compiling the PKCS#11 addon[^]*built without the PKCS#11 addon/);
     expect(await stamps()).toEqual(['bundle', 'packages', 'toolchain']);
   });
@@ -145,7 +145,7 @@ describe('bin/setup', () => {
     expect(await stamps()).toEqual(['bundle', 'packages', 'toolchain']);
   });
 
-  it('installs the DKLs23 library only for a command that uses it', async () => {
+  it('installs the DKLs23 library only on request', async () => {
     await npm('true');
     await Promise.all(
       ['gpg', 'ssh-keygen', 'gcc', 'g++', 'python3', 'softhsm2-util', 'pkcs11-tool'].map((name) => program(name, '')),
@@ -153,12 +153,24 @@ describe('bin/setup', () => {
     const source = 'test/wallet/programs/dkls';
     await cp(join(ROOT, source), join(checkout, source), { recursive: true });
     // Each run stops at the checkout's own packages, which come after the library.
-    for (const args of [[], ['--tests'], ['--shares', 'true', '--server', 'openbao', '--library', 'frost']]) {
+    const shares = ['--shares', 'true', '--server', 'openbao'];
+    for (const args of [[], ['--tests'], shares, [...shares, '--library', 'frost']]) {
       expect((await setup(...args)).stderr).toContain('do not run on Node');
       expect(await stamps()).toEqual(['toolchain']);
     }
-    expect((await setup('--shares', 'true', '--server', 'openbao')).stderr).toContain('non-commercial');
+    expect((await setup(...shares, '--library', 'dkls')).stderr).toContain('non-commercial');
     expect(await stamps()).toEqual(['dkls', 'toolchain']);
+  });
+
+  it.each([
+    ['ci', '', false],
+    ['ci', '1', false],
+    ['extended', '', false],
+    ['extended', '1', true],
+  ])('in mode %s with QUORATE_TEST_DKLS=%s, counts DKLs23 among its parts: %s', async (mode, value, isInstalled) => {
+    const script = `. test/setup && mode=${mode} && choose_test_parts && echo $parts`;
+    const { stdout } = await run('/bin/sh', ['-c', script], { cwd: checkout, env: { QUORATE_TEST_DKLS: value } });
+    expect([stdout.includes('openbao'), stdout.includes('dkls')]).toEqual([true, isInstalled]);
   });
 
   it('says how to get Vault where a rehearsal asks for it and micromamba is missing', async () => {
@@ -167,5 +179,74 @@ describe('bin/setup', () => {
     const { code, stderr } = await setup('true', '--server', 'vault');
     expect([code, stderr]).toEqual([1, expect.stringContaining('put micromamba on PATH')]);
     expect(await readdir(checkout)).not.toContain('calls');
+  });
+});
+
+describe('bin/setup, where a Debian package is missing', () => {
+  const QUESTION = 'with sudo? [y/N]';
+  const readChanges = (): Promise<string> => readFile(join(checkout, 'changes'), 'utf8').catch(() => '');
+  const runAsUser = (uid: number): Promise<void> => program('id', `echo ${uid}`);
+
+  // Only gpg is missing. A run that gets past it stops at the checkout's own packages.
+  beforeEach(async () => {
+    await rm(join(programs, 'id'));
+    await Promise.all([
+      runAsUser(1000),
+      npm('true'),
+      program('sudo', 'echo sudo >>"$HOME/changes" && exec "$@"'),
+      ...['apt-get', 'ssh-keygen', 'python3', 'softhsm2-util', 'pkcs11-tool'].map((name) => program(name, '')),
+      writeFile(join(checkout, 'bin/install-debian'), 'echo "$*" >>"$HOME/changes" && cp "$PATH/python3" "$PATH/gpg"'),
+    ]);
+  });
+
+  it('never calls sudo unasked, and prints a command that installs the package', async () => {
+    const { code, stderr } = await setup();
+    expect([code, await readChanges()]).toEqual([1, '']);
+    await run('/bin/sh', ['-c', /run: (sudo .*)/.exec(stderr)?.[1] ?? 'false'], { env });
+    expect(await readChanges()).toBe('sudo\ngnupg\n');
+    expect((await setup()).stderr).toContain('do not run on Node');
+  });
+
+  it('prints a command for root where there is no sudo', async () => {
+    await rm(join(programs, 'sudo'));
+    env['QUORATE_SETUP_SUDO'] = '1';
+    expect((await setup()).stderr).toMatch(/run as root: sh .*install-debian' gnupg/);
+  });
+
+  it('installs it as root', async () => {
+    await runAsUser(0);
+    expect((await setup()).stderr).toContain('do not run on Node');
+    expect(await readChanges()).toBe('gnupg\n');
+  });
+
+  it.each([
+    ['1', 'sudo\ngnupg\n'],
+    ['0', ''],
+  ])('asks no question with QUORATE_SETUP_SUDO=%s', async (value, changes) => {
+    const variables = { ...env, QUORATE_SETUP_SUDO: value };
+    const terminal = openTerminal('/bin/sh', [join(checkout, 'bin/setup')], { env: variables });
+    await terminal.exit;
+    expect([terminal.screen().includes(QUESTION), await readChanges()]).toEqual([false, changes]);
+  });
+
+  it.each([
+    ['y', 'sudo\ngnupg\n'],
+    ['n', ''],
+    ['', ''],
+  ])('asks at a terminal, and follows the answer "%s"', async (answer, changes) => {
+    const terminal = openTerminal('/bin/sh', [join(checkout, 'bin/setup')], { env });
+    expect(await terminal.waitFor(QUESTION)).toContain('missing: gnupg');
+    expect(await readChanges()).toBe('');
+    terminal.enter(answer);
+    await terminal.exit;
+    expect([await readChanges(), terminal.screen().includes('run: sudo')]).toEqual([changes, changes === '']);
+  });
+
+  it('does not ask for packages that a rehearsal can do without', async () => {
+    await Promise.all([program('gpg', ''), rm(join(programs, 'pkcs11-tool'))]);
+    const terminal = openTerminal('/bin/sh', [join(checkout, 'bin/setup')], { env });
+    await terminal.exit;
+    expect(terminal.screen()).toMatch(/only the HSM commands need them[^]*do not run on Node/);
+    expect(await readChanges()).toBe('');
   });
 });
