@@ -2,7 +2,7 @@
 # It has quorate, Node and a shell. Add the program of a node on top: FROM quorate
 FROM docker.io/library/node:24-trixie AS package
 WORKDIR /quorate
-COPY LICENSE README.md package.json package-lock.json rolldown.config.ts ./
+COPY CHANGELOG.md LICENSE README.md package.json package-lock.json rolldown.config.ts ./
 COPY bin bin
 COPY ceremonies ceremonies
 COPY docs docs

@@ -5,18 +5,14 @@ on:
 permissions: { contents: read }
 
 jobs:
-  # Both suites, as .ci/run runs them: a missing server fails the run. As root, because tests mount file systems and run
-  # servers as users of their own.
+  # As root, because tests mount file systems and run servers as separate users. full.yml runs all tests every night.
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      - name: Install micromamba, with which bin/setup installs Vault
-        run: |
-          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
-          sudo install "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin
+      - uses: ./.github/actions/micromamba
       - run: sudo env "PATH=$PATH" bash .ci/run
 
   # The real tests need Debian on x86-64. These jobs install quorate as the manual says, and run test/packaging/smoke.
@@ -26,6 +22,7 @@ jobs:
       matrix: { runner: [macos-15, macos-15-intel, ubuntu-24.04-arm] }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
+    env: { QUORATE_SETUP_SUDO: 1 }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }

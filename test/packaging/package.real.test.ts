@@ -130,6 +130,7 @@ describe('the installed package', () => {
     // What npm installs beside it (a global install brings optional packages from its cache) is not asked here.
     const top = new Set(packed.map((path) => path.split('/')[1]));
     expect([...top].sort()).toEqual([
+      'CHANGELOG.md',
       'LICENSE',
       'README.md',
       'bin',
@@ -143,7 +144,9 @@ describe('the installed package', () => {
     expect(await readdir(join(installed, 'dist'))).toEqual(
       expect.arrayContaining(['THIRD-PARTY-LICENSES.txt', 'openpgp', 'prebuilt']),
     );
-    expect(await readdir(join(installed, 'dist/openpgp'))).toContain('LICENSE');
+    const readLicence = (name: string): Promise<string> => readFile(join(installed, 'dist/openpgp', name), 'utf8');
+    expect(await readLicence('LICENSE')).toMatch(/^\s+GNU LESSER GENERAL PUBLIC LICENSE\s+Version 3,/);
+    expect(await readLicence('GPL-3.0.txt')).toMatch(/^\s+GNU GENERAL PUBLIC LICENSE\s+Version 3,[^]+END OF TERMS/);
     const manual = await readFile(join(folder, 'prefix/share/man/man1/quorate.1'), 'utf8');
     expect(manual).toContain('.SS quorate unseal');
   });
