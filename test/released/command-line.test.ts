@@ -49,6 +49,7 @@ function missing(then: ReleasedCommand, now: Command): string[] {
 describe.each([
   ['6c484da', 'command-line.json'],
   ['47e7b612', '47e7b612/command-line.json'],
+  ['d52d2e56', 'd52d2e56/command-line.json'],
 ])('the command line of %s', (_commit, file) => {
   const released = releasedJson(file) as ReleasedCommandLine;
 
