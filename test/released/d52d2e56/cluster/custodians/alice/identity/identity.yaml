@@ -1,0 +1,4 @@
+name: Alice Example
+pgp: 2CA36D72A0705DE4012A8DCA20CC3C7ECD925EA6
+ssh: SHA256:J0GY25Bo8j9J+YwwYuN2gBq6ZH8+6a+ILO+dTuEGrEU
+protection: passphrase

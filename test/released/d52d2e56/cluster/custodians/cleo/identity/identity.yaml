@@ -1,0 +1,4 @@
+name: Cleo Example
+pgp: 2B5621EC02CE981AA973BD44162CF65C67B8CC68
+ssh: SHA256:Litymuu3fEtEVZ9bWMtWFglXsnpnJabwXCAietPZSv8
+protection: passphrase
