@@ -1,6 +1,7 @@
 // Servers: openbao (the snapshots are of OpenBao clusters)
 import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { parseCustodianReceipt } from '../../src/ceremony/remote/custodian-receipt.ts';
@@ -181,5 +182,26 @@ describe('a FROST wallet of d52d2e56', () => {
     // A boot checks the share against the Feldman commitment.
     expect(await wallet.bootShare('north')).toMatchObject({ epoch: 3 });
     expect(await wallet.bootShare('south')).toMatchObject(releasedJson('d52d2e56/frost/frost-south.json') as object);
+  });
+});
+
+describe('a wallet of d52d2e56 with a share that is stored in parts', () => {
+  it('boots with the whole share, and finishes a refresh that one node has signed', async () => {
+    const wallet = await openWallet('large', 'd52d2e56/large-share');
+    const text = gunzipSync(await readFile(wallet.path('entries.json.gz'))).toString();
+    const stores = JSON.parse(text) as Readonly<Record<NodeName, Readonly<Record<string, unknown>>>>;
+    for (const node of NODES) {
+      for (const [path, data] of Object.entries(stores[node])) {
+        const { status } = await wallet.asRoot(node, 'POST', `mpc/data/${path}`, { data, options: { cas: 0 } });
+        expect(status, path).toBe(200);
+      }
+    }
+    const confirmed = { confirmed: [2], evidence: { type: 'verifier' } };
+    expect((await wallet.operator('status')).json).toMatchObject({ next: 3, nodes: [confirmed, confirmed] });
+    const { epoch, index, share } = await wallet.bootShare('north');
+    expect([epoch, index]).toEqual([2, (2n ** 200n).toString()]);
+    expect(Buffer.from(share, 'base64').equals(Buffer.alloc(286 << 10, 'north'))).toBe(true);
+    expect(await wallet.settle()).toMatchObject({ status: 0, json: { committed: 3, settled: true } });
+    for (const node of NODES) expect((await wallet.bootShare(node)).share).toBe(encode(shareOf(node, 3)));
   });
 });
