@@ -1,12 +1,16 @@
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { selectCiFiles } from './test/ci-suite.ts';
 import { LongestFirst } from './test/longest-first.ts';
+import { IS_SAMPLED, SEED } from './test/sample.ts';
 import type { ServerName } from './test/servers.ts';
 import { edgeFilesFor, filesFor, isMain } from './test/suites.ts';
 
 // What V8 made of a file is kept for the workers of later files, and for the programs that tests run from the source.
 process.env['NODE_COMPILE_CACHE'] ??= join(import.meta.dirname, '.setup/compile-cache');
+
+const ciFiles = IS_SAMPLED ? selectCiFiles(SEED) : undefined;
 
 /** A project that starts real servers and programs (test/support). */
 function realProject(
@@ -18,7 +22,7 @@ function realProject(
   return {
     test: {
       name,
-      include,
+      include: ciFiles === undefined ? include : [...(ciFiles[name] ?? [])],
       env: { QUORATE_TEST_SERVER: server, QUORATE_TEST_EDGE: edge ?? '' },
       setupFiles: ['test/support/each-file.ts', ...(edge === undefined ? [] : ['test/support/through-edge.ts'])],
       runner: 'test/skipping-runner.ts',

@@ -1,38 +1,49 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The files whose tests take longest, as short as their text may be, in this order. */
-const LONG = [
-  /ten-thousand/,
-  /informational-fields/,
-  /test\/faults\//,
-  /wallet\/disasters/,
-  /edge\/mutations/,
-  /rehearsal\/commands\/kinds/,
-  /migrate-seal/,
-  /rotation\/(?:rotation|faults)\./,
-  /init\/(?:init|failures)\./,
-  /kinds\/rotate-root-key/,
-  /packaging\/git/,
-  /kinds\/root-token\./,
-  /commands\/rehearse/,
-  /rehearsal\/rehearse-auto-unseal/,
-  /hsm\/kms\/(?:grpc-server|plugin|replaced)/,
-  /database\/commands\/exec/,
-  /three-peers/,
-  /shares\/(?:interrupted-refresh|confirm|put|backup)/,
-  /commands\/restore-share/,
-  /ceremony\/remote-/,
-  /kinds\/recover/,
-  /watch\/commands\/servers/,
-  /test\/drivers/,
+/** The files that take longest, in this order, by the start of their paths in test/. */
+export const LONG_FILES = [
+  'wallet/model/ten-thousand',
+  'ceremony/informational-fields',
+  'edge/mutations',
+  'wallet/disasters/',
+  'rehearsal/commands/kinds',
+  'vault/kubernetes/pods',
+  'packaging/platforms',
+  'faults/',
+  'packaging/git',
+  'ceremony/commands/restart',
+  'ceremony/kinds/migrate-seal',
+  'ceremony/kinds/recover',
+  'ceremony/commands/snapshot/',
+  'action/untrusted-input',
+  'packaging/package',
+  'credentials/lifecycle',
+  'ceremony/rotation/rotation',
+  'ceremony/kinds/init/',
+  'ceremony/kinds/root-token.',
+  'ceremony/kinds/rotate-root-key',
+  'hsm/commands/',
+  'ceremony/commands/ceremony/join',
+  'ceremony/kinds/three-peers',
+  'rehearsal/commands/rehearse',
+  'database/commands/exec.',
+  'separation/commands/separation',
+  'wallet/commands/shares/',
+  'ceremony/commands/restore-share',
+  'canary',
+  'hsm/kms/grpc-server',
+  'hsm/kms/go-client',
+  'credentials/providers',
+  'action/action.',
+  'watch/commands/servers',
 ];
 
-/** What takes longest begins first, so that no worker is left alone with it at the end. */
+/** Starts the longest files first, so that no worker is left alone with one at the end. */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const place = ({ moduleId }: TestSpecification): number => {
-      const found = LONG.findIndex((name) => name.test(moduleId));
-      return found === -1 ? LONG.length : found;
+      const found = LONG_FILES.findIndex((start) => moduleId.includes(`/test/${start}`));
+      return found === -1 ? LONG_FILES.length : found;
     };
     return (await super.sort(files)).toSorted((a, b) => place(a) - place(b));
   }

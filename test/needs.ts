@@ -4,6 +4,7 @@ import { delimiter, join } from 'node:path';
 import { forged } from './support/forge.ts';
 import { INSTALLED, PREVIOUS_RELEASE, type ServerName } from './servers.ts';
 import { DKLS_PACKAGE } from './wallet/programs/dkls-library.ts';
+import { TESTED_LIBRARIES } from './wallet/programs/driver.ts';
 
 /* The programs without which tests are skipped, each with the way to get it. */
 
@@ -35,6 +36,7 @@ const NEEDS = {
   ],
   'gnupg': [() => onPath('gpg'), 'the Debian package gnupg'],
   'ssh': [() => onPath('ssh-keygen'), 'the Debian package openssh-client'],
+  'age': [() => onPath('age'), 'the Debian package age'],
   'softhsm': [() => onPath('softhsm2-util') && onPath('pkcs11-tool'), 'the Debian packages softhsm2 and opensc'],
   'addon': [
     () => existsSync(join(ROOT, 'dist/kms/quorate-kms')),
@@ -57,38 +59,45 @@ const NEEDS = {
     'the permission to create a mount namespace: run the tests as root',
   ],
   'dkls': [
-    () => existsSync(DKLS_PACKAGE),
-    'the DKLs23 library, for non-commercial use only: bin/setup --extended installs it',
+    () => !TESTED_LIBRARIES.includes('dkls') || existsSync(DKLS_PACKAGE),
+    'the DKLs23 library, which QUORATE_TEST_DKLS requests: bin/setup --extended installs it',
   ],
 } as const satisfies Record<string, readonly [isMet: () => boolean, description: string]>;
 
 export type Need = keyof typeof NEEDS;
 
-/** The further needs of test files, by their paths. */
-const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
+/** The further needs of test files, by the start of their paths in test/. */
+export const NEEDS_BY_PATH: readonly (readonly [paths: readonly string[], ...Need[]])[] = [
+  [['ceremony/', 'rehearsal/', 'scenarios/', 'faults/', 'released/', 'exec/', 'credentials/'], 'gnupg', 'ssh'],
+  [['core/programs/', 'core/openpgp/', 'separation/', 'canary-wallet.'], 'gnupg', 'ssh'],
+  [['put.', 'backup.', 'replace-key.'].map((name) => `wallet/commands/shares/${name}`), 'gnupg', 'ssh'],
+  [['ceremony/commands/custodian/init.', 'released/d52d2e56.'], 'age'],
   [
-    /^test\/(?:ceremony|rehearsal|scenarios|faults|released|exec|credentials|core\/(?:programs|openpgp))\/|separation/,
-    'gnupg',
-    'ssh',
+    ['hsm/', 'released/written.', 'rehearsal/rehearse-auto-unseal.', 'rehearsal/commands/rehearse.'],
+    'softhsm',
+    'addon',
   ],
-  [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
-  [/^test\/(?:database|action|exec\/commands|credentials\/(?:lifecycle|agent|providers))[/.]/, 'postgresql'],
-  [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
-  [/^test\/watch\/commands\/(?:ordinary|setups)\./, 'postgresql'],
-  [/^test\/vault\/kubernetes\//, 'kubectl'],
-  [/^test\/ceremony\/commands\/upgrade\./, 'previous-releases'],
-  [/^test\/ceremony\/commands\/snapshot\/verify\./, 'postgresql', 'softhsm', 'addon'],
-  [/^test\/(?:packaging\/platforms|core\/platform\/stand-ins)\./, 'gnupg', 'ssh', 'stand-in-tools', 'mount-namespace'],
-  [/^test\/packaging\/platforms\./, 'arm64', 'addon'],
-  [/^test\/wallet\/programs\//, 'dkls'],
-  [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],
+  [
+    ['database/', 'action/', 'exec/commands/', 'watch/commands/no-false-alerts.', 'watch/commands/setups.'],
+    'postgresql',
+  ],
+  [['credentials/lifecycle.', 'credentials/agent.', 'credentials/providers.'], 'postgresql'],
+  [['vault/kubernetes/'], 'kubectl'],
+  [['ceremony/commands/upgrade.'], 'previous-releases'],
+  [['ceremony/commands/snapshot/verify.'], 'postgresql', 'softhsm', 'addon'],
+  [['packaging/platforms.', 'core/platform/stand-ins.'], 'gnupg', 'ssh', 'stand-in-tools', 'mount-namespace'],
+  [['packaging/platforms.'], 'arm64', 'addon'],
+  [['wallet/programs/'], 'dkls'],
+  [['wallet/disasters/'], 'dkls', 'gnupg', 'softhsm', 'addon'],
 ];
 
 /** The descriptions of what a test file needs on this server, and this machine lacks. */
 export function missingFor(file: string, server: ServerName | undefined, isThroughEdge = false): readonly string[] {
   const edge: readonly Need[] = isThroughEdge ? ['haproxy'] : [];
-  const needs = [server ?? [], edge, ...BY_PATH.flatMap(([path, ...more]) => (path.test(file) ? more : []))].flat();
-  return describeMissing(needs);
+  const byPath = NEEDS_BY_PATH.flatMap(([paths, ...needs]) =>
+    paths.some((start) => file.startsWith(`test/${start}`)) ? needs : [],
+  );
+  return describeMissing([server ?? [], edge, byPath].flat());
 }
 
 /** The descriptions of the needs that this machine does not meet. */

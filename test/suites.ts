@@ -32,8 +32,11 @@ export function filesFor(server: ServerName): string[] {
   });
 }
 
+export const listRealFiles = (...names: readonly string[]): string[] =>
+  names.map((name) => `test/${name}.real.test.ts`);
+
 /** The real tests of `npm test`: the main path of each job, on OpenBao, SoftHSM2 and PostgreSQL. */
-export const MAIN = [
+export const MAIN = listRealFiles(
   'rehearsal/commands/rehearse',
   'rehearsal/commands/wallet',
   'ceremony/kinds/init',
@@ -62,7 +65,7 @@ export const MAIN = [
   'watch/commands/scan-logs-once',
   'watch/commands/ceremonies',
   'vault/auth/login',
-].map((name) => `test/${name}.real.test.ts`);
+);
 
 export const isMain = (file: string): boolean => MAIN.includes(file);
 

@@ -2,6 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
+import { IS_SAMPLED, SEED } from '../sample.ts';
 import { AUTO_SEAL, autoSeal } from '../support/auto-seal.ts';
 import { autoUnsealed } from '../support/auto-unseal.ts';
 import { Blanking, SPOILERS } from '../support/blanking.ts';
@@ -111,6 +112,9 @@ const CEREMONIES: readonly (readonly [kind: string, from: RegExp, inTurn: boolea
   ['migrate-seal', /^POST sys\/unseal$/, false, migration],
 ];
 
+/** A sampled run blanks every sixth field, which is about three of each ceremony. */
+const TURN_STEP = IS_SAMPLED ? 6 : 1;
+
 describe.each(CEREMONIES)('%s, past its point of no return,', (_kind, from, inTurn, ceremony) => {
   const blanking = new Blanking();
   let run: () => Promise<string>;
@@ -135,11 +139,13 @@ describe.each(CEREMONIES)('%s, past its point of no return,', (_kind, from, inTu
   if (inTurn) {
     it('completes with each informational field of each reply blank in turn', { timeout: 900_000 }, async () => {
       const all: string[] = [];
-      for (let turn = 0; ; turn += 1) {
+      for (let turn = SEED % TURN_STEP; ; turn += TURN_STEP) {
         const spoiled = await expectComplete('blank', turn);
         if (spoiled.length === 0) break;
         all.push(...spoiled);
       }
+      expect(all).not.toEqual([]);
+      if (IS_SAMPLED) return;
       expect(all).toEqual(expect.arrayContaining(['sys/seal-status version', 'sys/seal-status cluster_id']));
     });
   }

@@ -7,9 +7,10 @@ import { type EdgeProxyTopology, formatHostPort, type PeerHaproxyFrontend } from
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
+import { sample } from '../sample.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
 import { hideServers, type LiveEdge, prepareClientsFrontend, putEdgeBefore } from '../support/edge.ts';
-import { startHaproxy } from '../support/haproxy.ts';
+import { startHaproxy, type TestHaproxy } from '../support/haproxy.ts';
 import { type Ended, errorCode, quorateHere } from '../support/quorate.ts';
 import { FLAVOUR, SERVER } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
@@ -43,6 +44,10 @@ interface BrokenListener extends Case {
 const RULES = HAPROXY_RULES.filter(
   (rule) => 'mutate' in rule && (FLAVOUR === 'openbao' || rule.isServerIndependent !== true),
 );
+
+/** The interval is also the timeout of a health check, and a busy machine can take over a second for one. */
+const startWithLongChecks = (config: string): Promise<TestHaproxy> =>
+  startHaproxy(config.replaceAll(' inter 1s ', ' inter 30s '));
 
 describe(`quorate edge check against a broken edge, before three peers of ${SERVER}`, () => {
   const live = sharedCluster();
@@ -80,8 +85,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   }
 
   async function run(config: string, args: readonly string[], variables: typeof env): Promise<Ended> {
-    // The interval is also the timeout of a health check, and a busy machine can take over a second for one.
-    const haproxy = await startHaproxy(config.replaceAll(' inter 1s ', ' inter 30s '));
+    const haproxy = await startWithLongChecks(config);
     return quorateHere(['edge', 'check', ...args], { cwd: edge.folder, env: variables }).finally(() => haproxy.stop());
   }
 
@@ -179,10 +183,10 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('stays well below the 30 connections that an unknown address may open', async () => {
-    const haproxy = await startHaproxy(edge.config);
-    const { status } = await quorateHere(['edge', 'check'], { cwd: edge.folder, env });
+    const haproxy = await startWithLongChecks(edge.config);
+    const { status, stdout } = await quorateHere(['edge', 'check'], { cwd: edge.folder, env });
     const accepted = await haproxy.accepted().finally(() => haproxy.stop());
-    expect(status).toBe(0);
+    expect(status, stdout).toBe(0);
     expect(accepted).toBeLessThanOrEqual(20);
   });
 
@@ -219,7 +223,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     expect([both.status, both.outcomes[0]]).toEqual([0, { untested: 'audit-log' }]);
   });
 
-  it.for(RULES)('reports haproxy.cfg, $section: $pattern', async (rule) => {
+  it.for(sample(`haproxy.cfg on ${SERVER}`, RULES))('reports haproxy.cfg, $section: $pattern', async (rule) => {
     await expectOutcomes(() =>
       listCases(rule, edge.config).map((one) => ({ ...one, config: replaceLine(edge.config, one.line, one.broken) })),
     );
@@ -229,11 +233,12 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     await expectOutcomes(() => {
       const standby = edge.edge.frontends.find(({ peer }) => peer !== scene.active)?.peer;
       // With a TLS error at the active node the login may already fail, depending on the order of the peers.
-      return brokenListeners
+      const cases = brokenListeners
         .filter(
           ({ peer, outcome }) => peer === ('fault' in outcome && outcome.fault === 'door' ? standby : scene.active),
         )
         .map((one) => ({ ...one, config: edge.config.replaceAll(`:${one.correctPort} `, `:${one.port} `) }));
+      return sample(`listeners on ${SERVER}`, cases);
     });
   });
 
@@ -251,7 +256,8 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('reports each missing quota, and each weakened field', async () => {
-    for (const { path, data } of buildRateLimitQuotaRequests(edge.edge)) {
+    const quotas = buildRateLimitQuotaRequests(edge.edge);
+    for (const { path, data } of sample(`quotas on ${SERVER}`, quotas)) {
       for (const [field, [value, outcome]] of Object.entries(QUOTA_MUTATIONS)) {
         if (!(field in data)) continue;
         await administer('POST', path, { ...data, [field]: value });

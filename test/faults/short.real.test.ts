@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { sample } from '../sample.ts';
+import { SERVER } from '../support/server.ts';
 import { cellsOf } from './cells.ts';
 import { cellJobs, playAll, tearJobs } from './play.ts';
 import { failed, lineOf } from './report.ts';
@@ -15,7 +17,7 @@ const killed = cellsOf('init/leader killed,unseal/leader killed,rotate-root-key/
 const torn = tearJobs(1).filter(
   ({ torn: writes = 0, peers, size }) => peers === 3 || ([3, 4].includes(writes) && size?.threshold !== 3),
 );
-const jobs = [...cellJobs(killed, 1), ...torn];
+const jobs = sample(`faults on ${SERVER}`, [...cellJobs(killed, 1), ...torn]);
 
 it('strikes ceremonies with faults, and leaves no cluster lost or unknown', async () => {
   // One cluster of three peers, and one of a single one.

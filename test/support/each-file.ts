@@ -4,6 +4,7 @@ import tls from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, type RunnerTask, vi } from 'vitest';
 import { releasePorts } from '../../src/local-cluster/ports.ts';
+import { SEED } from '../sample.ts';
 import { askAll, endAll } from './at-end.ts';
 
 // Left to choose, OpenSSL makes a key for several groups at each connection, which doubles what a handshake costs; tests
@@ -11,7 +12,7 @@ import { askAll, endAll } from './at-end.ts';
 tls.DEFAULT_ECDH_CURVE = 'X25519:P-256:P-384';
 
 // Without a seed, fast-check generates other cases in every run, and a commit that passed can fail later.
-fc.configureGlobal({ seed: Number(process.env['QUORATE_TEST_SEED'] ?? 1) });
+fc.configureGlobal({ seed: SEED });
 
 // Vitest runs this for each test file, and many in one process: whatever one has started, or set in the environment, is
 // gone when it ends.

@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { listCeremonyKinds } from '../../../src/ceremony/engine/ceremony-kind-registry.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
+import { sample } from '../../sample.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { eventsOf } from '../../support/completion.ts';
 import { itOn } from '../../support/only-on.ts';
@@ -46,7 +47,7 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
 const OTHER_KINDS = listCeremonyKinds().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
 
 describe('a rehearsal', { concurrent: true }, () => {
-  it.each(OTHER_KINDS)('runs the template of %s to its end', async (kind) => {
+  it.each(sample(`kinds on ${FLAVOUR}`, OTHER_KINDS))('runs the template of %s to its end', async (kind) => {
     const rehearsal = await rehearse((await readCeremonyTemplate(kind)).text);
     expect(rehearsal).toMatchObject({ server: FLAVOUR, ceremony: kind, verified: true });
     const events = await eventsOf(rehearsal.record);

@@ -20,7 +20,7 @@ Plays disasters on 2-of-2 wallets, and then strikes every request of a refresh. 
 check fails.
 
   --server NAME   ${SERVERS.join(' or ')} (default: both)
-  --library NAME  ${LIBRARIES.join(' or ')} (default: both)
+  --library NAME  can be repeated: frost (default), or dkls, which installs a library for non-commercial use only
   --only PART     can be repeated: ${PARTS.join(', ')}
   --moves N       the number of refreshes that are struck (default: 6, every strike at every request)`;
 
@@ -122,7 +122,7 @@ if (values.help === true) {
 }
 if (!/^[1-9]\d*$/.test(values.moves)) exitWithUsage('--moves takes a positive whole number');
 const servers = select('--server', SERVERS, values.server);
-const libraries = select('--library', LIBRARIES, values.library);
+const libraries = select('--library', LIBRARIES, values.library ?? ['frost']);
 const parts = select('--only', PARTS, values.only);
 const disasters = ALL.filter(({ name }) => parts.includes('disasters') || parts.includes(name));
 

@@ -48,6 +48,6 @@ interface Dkls {
 }
 
 export function loadDkls(): Dkls {
-  if (!existsSync(DKLS_PACKAGE)) throw new Error('the DKLs23 library is not installed: run sh bin/setup --shares');
+  if (!existsSync(DKLS_PACKAGE)) throw new Error('the DKLs23 library is not installed: see CONTRIBUTING.md');
   return createRequire(import.meta.url)(DKLS_PACKAGE) as Dkls;
 }

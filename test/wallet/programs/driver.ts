@@ -7,6 +7,9 @@ import { secp256k1 } from '@noble/curves/secp256k1.js';
 export const LIBRARIES = ['frost', 'dkls'] as const;
 export type Library = (typeof LIBRARIES)[number];
 
+/** The DKLs23 library is for non-commercial use only, so tests use it only on request (CONTRIBUTING.md). */
+export const TESTED_LIBRARIES: readonly Library[] = process.env['QUORATE_TEST_DKLS'] === '1' ? LIBRARIES : ['frost'];
+
 export const SCHEMES: Readonly<Record<Library, string>> = { frost: 'feldman-ed25519', dkls: 'dkls23' };
 
 const PROGRAMS: Readonly<Record<Library, string>> = {

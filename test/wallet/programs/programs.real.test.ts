@@ -9,12 +9,12 @@ import { type ProgramResult, runProgram } from '../library/run-program.ts';
 import {
   encodeMessage,
   keygenArgv,
-  LIBRARIES,
   type Library,
   publicKeyArgv,
   refreshArgv,
   SCHEMES,
   signArgv,
+  TESTED_LIBRARIES,
   verifyChallenge,
   verifySignature,
 } from './driver.ts';
@@ -101,7 +101,7 @@ async function expectFailure(createArgv: (mailbox: string) => string[], epoch: E
   return errors;
 }
 
-describe.each(LIBRARIES)('the %s node', (library) => {
+describe.each(TESTED_LIBRARIES)('the %s node', (library) => {
   const message = encodeMessage(library, TEXT);
   const signing = (mailbox: string): string[] => signArgv(library, message, { mailbox });
   let first: Epoch;

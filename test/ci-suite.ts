@@ -1,0 +1,106 @@
+import { shuffle } from './sample.ts';
+import { filesFor, isMain, listRealFiles, MAIN, THROUGH_EDGE } from './suites.ts';
+
+/*
+ * The real tests that CI runs for each commit after `npm test` (`npm run test:ci`). A file that no list here names runs
+ * for every commit, on OpenBao or Vault 2 as the seed decides. Long sweeps also sample their cases (sample.ts).
+ */
+
+/** These run on both servers, or on the only server that they name. */
+export const ON_BOTH_SERVERS = [
+  ...MAIN,
+  ...listRealFiles(
+    'ceremony/commands/namespaces',
+    'ceremony/commands/snapshot/save',
+    'ceremony/commands/snapshot/verify',
+    'ceremony/commands/unseal-servers',
+    'ceremony/plan/apply-vault-api-writes',
+    'edge/check',
+  ),
+];
+
+/** Slow files about failures and variants of a feature whose main path runs for every commit. */
+export const SAMPLED = listRealFiles(
+  'access/rotation',
+  'action/secrets',
+  'action/untrusted-input',
+  'ceremony/commands/ceremony/join',
+  'ceremony/commands/ceremony/remote-namespace',
+  'ceremony/commands/ceremony/remote-recovery',
+  'ceremony/commands/custodian/with-server',
+  'ceremony/commands/interrupted',
+  'ceremony/commands/snapshot/in-place',
+  'ceremony/commands/unseal-terminal',
+  'ceremony/commands/unseal-wire',
+  'ceremony/kinds/init/failures',
+  'ceremony/kinds/migrate-seal',
+  'ceremony/kinds/recover-auto',
+  'ceremony/kinds/rotate-root-key-auto',
+  'ceremony/kinds/three-peers',
+  'ceremony/namespaces/failures',
+  'ceremony/namespaces/three-peers',
+  'ceremony/remote/preflight',
+  'credentials/agent',
+  'credentials/lifecycle',
+  'database/commands/exec-failures',
+  'database/commands/exec-sessions',
+  'faults/credentials/service',
+  'hsm/kms/grpc-server',
+  'hsm/kms/replaced-token',
+  'hsm/kms/token-errors',
+  'packaging/package',
+  'rehearsal/commands/wallet-failures',
+  'scenarios/hardened-listener',
+  'scenarios/recovery-page',
+  'scenarios/ways-back',
+  'separation/commands/large-cluster',
+  'separation/removals',
+  'wallet/commands/node/token',
+  'wallet/commands/shares/interrupted-refresh',
+  'wallet/commands/shares/put',
+  'wallet/commands/shares/setup-leftovers',
+  'wallet/programs/programs',
+  'watch/commands/ordinary-day',
+);
+
+const SAMPLED_FILES_PER_RUN = 8;
+
+/** Only `.ci/run --full` runs these, and installs their programs. */
+export const FULL_ONLY = listRealFiles(
+  // Compatibility with other software.
+  'ceremony/commands/upgrade',
+  'ceremony/record/audit/upgrade',
+  'core/platform/stand-ins',
+  'database/setup/newer-servers',
+  'drivers/drivers',
+  'hsm/commands/other-hsms',
+  'hsm/kms/go-client',
+  'packaging/git',
+  'packaging/platforms',
+  'vault/kubernetes/pods',
+  // histories.test.ts plays 220 of these histories in every run.
+  'wallet/model/ten-thousand',
+);
+
+const SERVERS = ['openbao', 'vault'] as const;
+const FILES = { openbao: filesFor('openbao'), vault: filesFor('vault') };
+
+/** Returns the files that each vitest project runs with this seed. A project that is missing runs none. */
+export function selectCiFiles(seed: number): Readonly<Record<string, readonly string[]>> {
+  const omitted = [...FULL_ONLY, ...shuffle('files', SAMPLED, seed).slice(SAMPLED_FILES_PER_RUN)];
+  const pick = <T>(name: string, choices: readonly T[]): T => shuffle(name, choices, seed)[0]!;
+  const runsOn = (server: (typeof SERVERS)[number], file: string): boolean => {
+    const hasChoice = SERVERS.every((one) => FILES[one].includes(file));
+    return !hasChoice || ON_BOTH_SERVERS.includes(file) || pick(file, SERVERS) === server;
+  };
+  const select = (server: (typeof SERVERS)[number]): string[] =>
+    FILES[server].filter((file) => !omitted.includes(file) && runsOn(server, file));
+  const edgeServer = pick('edge server', SERVERS);
+  return {
+    openbao: select('openbao').filter((file) => !isMain(file)),
+    vault: select('vault'),
+    [`edge-${pick('edge frontend', ['tcp', 'clients'])}-${edgeServer}`]: FILES[edgeServer].filter((file) =>
+      THROUGH_EDGE.has(file),
+    ),
+  };
+}

@@ -1,0 +1,20 @@
+import { hash } from 'node:crypto';
+
+/** .ci/run derives the seed from the commit, so that successive commits test different cases. */
+export const SEED = Number(process.env['QUORATE_TEST_SEED'] ?? 1);
+
+/** True in `npm run test:ci`. Every other run plays all cases. */
+export const IS_SAMPLED = process.env['QUORATE_TEST_SAMPLE'] === '1';
+
+/** Orders the cases by the seed. Sweeps with different names get independent orders. */
+export function shuffle<T>(sweep: string, cases: readonly T[], seed = SEED): T[] {
+  return cases
+    .map((one, index) => ({ one, rank: hash('sha256', `${seed} ${sweep} ${index}`) }))
+    .toSorted((a, b) => (a.rank < b.rank ? -1 : 1))
+    .map(({ one }) => one);
+}
+
+/** Returns `count` cases of a sweep, or all of them if the run is not sampled. */
+export function sample<T>(sweep: string, cases: readonly T[], count = Math.ceil(cases.length / 4)): readonly T[] {
+  return IS_SAMPLED ? shuffle(sweep, cases).slice(0, count) : cases;
+}
