@@ -14,7 +14,9 @@ export function shuffle<T>(sweep: string, cases: readonly T[], seed = SEED): T[]
     .map(({ one }) => one);
 }
 
-/** Returns `count` cases of a sweep, or all of them if the run is not sampled. */
+/** Returns `count` cases of a sweep in their order, or all of them if the run is not sampled. */
 export function sample<T>(sweep: string, cases: readonly T[], count = Math.ceil(cases.length / 4)): readonly T[] {
-  return IS_SAMPLED ? shuffle(sweep, cases).slice(0, count) : cases;
+  if (!IS_SAMPLED) return cases;
+  const drawn = shuffle(sweep, [...cases.keys()]).slice(0, count);
+  return cases.filter((_, index) => drawn.includes(index));
 }

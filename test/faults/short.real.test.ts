@@ -23,6 +23,7 @@ it('strikes ceremonies with faults, and leaves no cluster lost or unknown', asyn
   // One cluster of three peers, and one of a single one.
   const played = await playAll(jobs, { seed: SEED, lanes: 2, tell: () => undefined });
   expect(played).toHaveLength(jobs.length);
+  expect(played.filter(({ request }) => request === undefined).map(lineOf), 'trials without a fault').toEqual([]);
   const bad = failed(played);
   expect(bad.length, bad.map((one) => `${lineOf(one)}\n${one.detail ?? ''}`).join('\n\n')).toBe(0);
 }, 1_200_000);

@@ -194,8 +194,9 @@ export function armTear(
     if (request === `PUT ${PATHS.rotateRoot}/verify`) verifications += 1;
     if (strike.request !== undefined || verifications < threshold) return undefined;
     if (stale && lab.formerKek === undefined) {
-      // The first rotation here: nothing is old before it. The next one is struck.
+      // The cluster has no earlier key yet. This rotation runs undisturbed to its end, and the next one is struck.
       lab.formerKek = writesOn(cluster.peers[0]?.dataFolder ?? '').get(KEK);
+      lab.watcher = () => undefined;
       return undefined;
     }
     strike.request = request;
