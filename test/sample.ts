@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 
 /** .ci/run derives the seed from the commit, so that successive commits test different cases. */
 export const SEED = Number(process.env['QUORATE_TEST_SEED'] ?? 1);
+if (!Number.isSafeInteger(SEED) || SEED < 0) throw new Error('QUORATE_TEST_SEED must be a whole number');
 
 /** True in `npm run test:ci`. Every other run plays all cases. */
 export const IS_SAMPLED = process.env['QUORATE_TEST_SAMPLE'] === '1';

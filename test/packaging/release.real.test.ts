@@ -1,6 +1,6 @@
 // Servers: none
 import { execFile } from 'node:child_process';
-import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -52,6 +52,24 @@ describe('bin/release', () => {
   it('refuses a tag of another version', async () => {
     await expect(release('v1.2.4', 'out')).rejects.toThrow('package.json has version 1.2.3');
     expect(await readdir(checkout)).not.toContain('out');
+  });
+
+  it('hints at a command that sets the version, and shows its usage for a malformed tag', async () => {
+    const message = await release('v1.2.4').catch(String);
+    await run('sh', ['-c', /run: (.*)/.exec(String(message))?.[1] ?? 'false'], { cwd: checkout });
+    await expect(release('v1.2.4')).rejects.toThrow('Start it with "## 1.2.4"');
+    await expect(release('1.2.4')).rejects.toThrow('such as v1.2.3');
+  });
+
+  it('leaves no folder behind when the package is incomplete', async () => {
+    await rm(join(checkout, 'dist/sbom.cdx.json'));
+    await expect(release('v1.2.3', 'out')).rejects.toThrow('sbom.cdx.json');
+    expect(await readdir(checkout)).not.toContain('out');
+  });
+
+  it('refuses a version without changes', async () => {
+    await writeFile(join(checkout, 'CHANGELOG.md'), CHANGELOG.replace(/- Read.*\n/, ''));
+    await expect(release('v1.2.3')).rejects.toThrow('is empty');
   });
 
   it('refuses a changelog with changes that belong to no version', async () => {
