@@ -10,12 +10,16 @@ import { filesFor, isMain, listRealFiles, MAIN, THROUGH_EDGE } from './suites.ts
 export const ON_BOTH_SERVERS = [
   ...MAIN,
   ...listRealFiles(
+    'ceremony/commands/drill-terminal',
     'ceremony/commands/namespaces',
     'ceremony/commands/snapshot/save',
     'ceremony/commands/snapshot/verify',
     'ceremony/commands/unseal-servers',
+    'ceremony/kinds/root-token-unauthenticated',
     'ceremony/plan/apply-vault-api-writes',
+    'database/setup/engines/postgresql',
     'edge/check',
+    'wallet/commands/shares/setup',
   ),
 ];
 
@@ -27,11 +31,16 @@ export const SAMPLED = listRealFiles(
   'ceremony/commands/ceremony/join',
   'ceremony/commands/ceremony/remote-namespace',
   'ceremony/commands/ceremony/remote-recovery',
+  'ceremony/commands/ceremony/remote-rotation',
   'ceremony/commands/custodian/with-server',
+  'ceremony/commands/emergencies',
   'ceremony/commands/interrupted',
+  'ceremony/commands/offline-share-proof',
   'ceremony/commands/snapshot/in-place',
+  'ceremony/commands/unseal-pipe',
   'ceremony/commands/unseal-terminal',
   'ceremony/commands/unseal-wire',
+  'ceremony/kinds/init/cluster-port',
   'ceremony/kinds/init/failures',
   'ceremony/kinds/migrate-seal',
   'ceremony/kinds/recover-auto',
@@ -43,11 +52,13 @@ export const SAMPLED = listRealFiles(
   'credentials/agent',
   'credentials/lifecycle',
   'database/commands/exec-failures',
+  'database/commands/exec-service',
   'database/commands/exec-sessions',
   'faults/credentials/service',
   'hsm/kms/grpc-server',
   'hsm/kms/replaced-token',
   'hsm/kms/token-errors',
+  'local-cluster/cluster',
   'packaging/package',
   'rehearsal/commands/wallet-failures',
   'scenarios/hardened-listener',
@@ -63,7 +74,7 @@ export const SAMPLED = listRealFiles(
   'watch/commands/ordinary-day',
 );
 
-const SAMPLED_FILES_PER_RUN = 8;
+const SAMPLED_FILES_PER_RUN = 6;
 
 /** Only `.ci/run --full` runs these, and installs their programs. */
 export const FULL_ONLY = listRealFiles(

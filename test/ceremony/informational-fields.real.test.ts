@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
-import { IS_SAMPLED, SEED } from '../sample.ts';
+import { IS_SAMPLED, sample, SEED } from '../sample.ts';
 import { AUTO_SEAL, autoSeal } from '../support/auto-seal.ts';
 import { autoUnsealed } from '../support/auto-unseal.ts';
 import { Blanking, SPOILERS } from '../support/blanking.ts';
@@ -115,7 +115,7 @@ const CEREMONIES: readonly (readonly [kind: string, from: RegExp, inTurn: boolea
 /** A sampled run blanks every sixth field, which is about three of each ceremony. */
 const TURN_STEP = IS_SAMPLED ? 6 : 1;
 
-describe.each(CEREMONIES)('%s, past its point of no return,', (_kind, from, inTurn, ceremony) => {
+describe.each(CEREMONIES)('%s, past its point of no return,', (kind, from, inTurn, ceremony) => {
   const blanking = new Blanking();
   let run: () => Promise<string>;
   beforeAll(async () => {
@@ -150,7 +150,7 @@ describe.each(CEREMONIES)('%s, past its point of no return,', (_kind, from, inTu
     });
   }
 
-  it.each(Object.keys(SPOILERS) as (keyof typeof SPOILERS)[])(
+  it.each(sample(`spoilers of ${kind}`, Object.keys(SPOILERS) as (keyof typeof SPOILERS)[]))(
     'completes with all informational fields %s',
     async (how) => {
       expect(await expectComplete(how, 'all')).toContain('sys/seal-status version');

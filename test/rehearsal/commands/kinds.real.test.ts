@@ -47,7 +47,7 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
 const OTHER_KINDS = listCeremonyKinds().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
 
 describe('a rehearsal', { concurrent: true }, () => {
-  it.each(sample(`kinds on ${FLAVOUR}`, OTHER_KINDS))('runs the template of %s to its end', async (kind) => {
+  it.each(sample(`kinds on ${FLAVOUR}`, OTHER_KINDS, 2))('runs the template of %s to its end', async (kind) => {
     const rehearsal = await rehearse((await readCeremonyTemplate(kind)).text);
     expect(rehearsal).toMatchObject({ server: FLAVOUR, ceremony: kind, verified: true });
     const events = await eventsOf(rehearsal.record);

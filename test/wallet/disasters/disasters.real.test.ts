@@ -15,7 +15,7 @@ beforeAll(async () => {
 const offset = FLAVOUR === 'vault' ? 1 : 0;
 
 describe.concurrent('a 2-of-2 wallet', { timeout: 1_200_000 }, () => {
-  for (const [index, disaster] of sample(`disasters on ${SERVER}`, DISASTERS, 3).entries()) {
+  for (const [index, disaster] of sample(`disasters on ${SERVER}`, DISASTERS, 2).entries()) {
     const library = TESTED_LIBRARIES[(index + offset) % TESTED_LIBRARIES.length]!;
     it(`signs again after the disaster "${disaster.name}", with ${library}`, async ({ expect }) => {
       expect(await playDisaster(site, library, disaster)).toEqual({ signs: true });

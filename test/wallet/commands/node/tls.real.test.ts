@@ -12,6 +12,7 @@ import { createSignerFromPem } from '../../../../src/wallet/shares/signing.ts';
 import { isTmpfs } from '../../../../src/core/platform/memory.ts';
 import { NODE_TLS_FILES, writeNodeTlsFiles } from '../../../../src/wallet/tls/node-certificate.ts';
 import { getNodeHostName, verifyNodeRootCertificate } from '../../../../src/wallet/tls/root-certificate.ts';
+import { IS_SAMPLED } from '../../../sample.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { NO_GO } from '../../../support/go.ts';
 import { type Ended, errorCode, quorate, startQuorate } from '../../../support/quorate.ts';
@@ -85,7 +86,9 @@ beforeAll(async () => {
   }
   await describeWallet();
   for (const name of NODES) expect((await renew(name)).status).toBe(0);
-  programs = { node, openssl, ...(NO_GO === undefined ? { go: await goProgram(folder) } : {}) };
+  // On a new machine Go first compiles its standard library, which takes longer than all of these tests.
+  const isWithGo = NO_GO === undefined && !IS_SAMPLED;
+  programs = { node, openssl, ...(isWithGo ? { go: await goProgram(folder) } : {}) };
 });
 
 /** A certificate for `name` that south's stolen key vouches for, in a folder like that of a node. */
