@@ -28,11 +28,11 @@ export const SAMPLED = listRealFiles(
   'access/rotation',
   'action/secrets',
   'action/untrusted-input',
-  'ceremony/commands/ceremony/join',
+  'custodian/commands/join',
   'ceremony/commands/ceremony/remote-namespace',
   'ceremony/commands/ceremony/remote-recovery',
   'ceremony/commands/ceremony/remote-rotation',
-  'ceremony/commands/custodian/with-server',
+  'custodian/commands/with-server',
   'ceremony/commands/emergencies',
   'ceremony/commands/interrupted',
   'ceremony/commands/offline-share-proof',
@@ -80,7 +80,7 @@ const SAMPLED_FILES_PER_RUN = 6;
 export const FULL_ONLY = listRealFiles(
   // Compatibility with other software.
   'ceremony/commands/upgrade',
-  'ceremony/record/audit/upgrade',
+  'record/audit/upgrade',
   'core/platform/stand-ins',
   'database/setup/newer-servers',
   'drivers/drivers',

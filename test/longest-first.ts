@@ -23,7 +23,7 @@ export const LONG_FILES = [
   'ceremony/kinds/root-token.',
   'ceremony/kinds/rotate-root-key',
   'hsm/commands/',
-  'ceremony/commands/ceremony/join',
+  'custodian/commands/join',
   'ceremony/kinds/three-peers',
   'rehearsal/commands/rehearse',
   'database/commands/exec.',

@@ -68,10 +68,11 @@ export type Need = keyof typeof NEEDS;
 
 /** The further needs of test files, by the start of their paths in test/. */
 export const NEEDS_BY_PATH: readonly (readonly [paths: readonly string[], ...Need[]])[] = [
-  [['ceremony/', 'rehearsal/', 'scenarios/', 'faults/', 'released/', 'exec/', 'credentials/'], 'gnupg', 'ssh'],
+  [['record/', 'ceremony-protocol/', 'custodian/', 'ceremony/'], 'gnupg', 'ssh'],
+  [['rehearsal/', 'scenarios/', 'faults/', 'released/', 'exec/', 'credentials/'], 'gnupg', 'ssh'],
   [['core/programs/', 'core/openpgp/', 'separation/', 'canary-wallet.'], 'gnupg', 'ssh'],
   [['put.', 'backup.', 'replace-key.'].map((name) => `wallet/commands/shares/${name}`), 'gnupg', 'ssh'],
-  [['ceremony/commands/custodian/init.', 'released/d52d2e56.'], 'age'],
+  [['custodian/commands/init.', 'released/d52d2e56.'], 'age'],
   [
     ['hsm/', 'released/written.', 'rehearsal/rehearse-auto-unseal.', 'rehearsal/commands/rehearse.'],
     'softhsm',

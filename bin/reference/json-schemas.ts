@@ -2,7 +2,7 @@ import { type JsonSchema, toJsonSchema } from '@valibot/to-json-schema';
 import type * as v from 'valibot';
 import { accessSetupFileSchema } from '../../src/access/setup-file-schema.ts';
 import { listCeremonyKinds, loadCeremonyKind } from '../../src/ceremony/engine/ceremony-kind-registry.ts';
-import { rootTokenPlanSchema } from '../../src/ceremony/plan/root-token-plan-schema.ts';
+import { rootTokenPlanSchema } from '../../src/ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { configSchema } from '../../src/config/config.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
 

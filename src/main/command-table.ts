@@ -149,16 +149,16 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       },
       join: {
         summary: 'Take part as a remote custodian',
-        load: () => import('../ceremony/commands/ceremony/join.ts'),
+        load: () => import('../custodian/commands/join.ts'),
       },
-      sign: { summary: 'Sign a record with an SSH key', load: () => import('../ceremony/commands/ceremony/sign.ts') },
+      sign: { summary: 'Sign a record with an SSH key', load: () => import('../custodian/commands/sign-record.ts') },
       verify: {
         summary: 'Verify a record and its signatures',
-        load: () => import('../ceremony/commands/ceremony/verify.ts'),
+        load: () => import('../record/commands/verify.ts'),
       },
       report: {
         summary: 'Write a record as one HTML page',
-        load: () => import('../ceremony/commands/ceremony/report.ts'),
+        load: () => import('../record/commands/report.ts'),
       },
     },
   },
@@ -168,47 +168,47 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
     commands: {
       'init': {
         summary: 'Create your custodian keys and export the public keys',
-        load: () => import('../ceremony/commands/custodian/init.ts'),
+        load: () => import('../custodian/commands/init.ts'),
       },
       'check': {
         summary: 'Check that a public key is usable',
-        load: () => import('../ceremony/commands/custodian/check.ts'),
+        load: () => import('../custodian/commands/check.ts'),
       },
       'decrypt': {
         summary: 'Decrypt your share, or test that you can',
-        load: () => import('../ceremony/commands/custodian/decrypt.ts'),
+        load: () => import('../custodian/commands/decrypt.ts'),
       },
       'shares': {
         summary: 'List your stored shares, and mark the current one',
-        load: () => import('../ceremony/commands/custodian/shares.ts'),
+        load: () => import('../custodian/commands/shares.ts'),
       },
       'add-share': {
         summary: 'Store an issued share, or one typed from paper',
-        load: () => import('../ceremony/commands/custodian/add-share.ts'),
+        load: () => import('../custodian/commands/add-share.ts'),
       },
       'delete-share': {
         summary: 'Delete a stored share',
-        load: () => import('../ceremony/commands/custodian/delete-share.ts'),
+        load: () => import('../custodian/commands/delete-share.ts'),
       },
       'paper': {
         summary: 'Write a share to a file for printing',
-        load: () => import('../ceremony/commands/custodian/paper.ts'),
+        load: () => import('../custodian/commands/paper.ts'),
       },
       'enroll': {
         summary: "Add your existing share to a cluster's roster",
-        load: () => import('../ceremony/commands/custodian/enroll.ts'),
+        load: () => import('../custodian/commands/enroll.ts'),
       },
       'sign': {
         summary: 'Sign a roster with an SSH key',
-        load: () => import('../ceremony/commands/custodian/sign.ts'),
+        load: () => import('../custodian/commands/sign.ts'),
       },
       'ticket': {
         summary: 'Issue a token that can submit a share to one operation',
-        load: () => import('../ceremony/commands/custodian/ticket.ts'),
+        load: () => import('../ceremony/commands/custodian-ticket.ts'),
       },
       'verify': {
         summary: "Verify a roster's signatures",
-        load: () => import('../ceremony/commands/custodian/verify.ts'),
+        load: () => import('../custodian/commands/verify.ts'),
       },
     },
   },

@@ -2,11 +2,10 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type CeremonyEnvironment, startCeremony } from '../ceremony/engine/engine.ts';
-import { ROLE_ID_FILE } from '../ceremony/kinds/init/auth-method-schema.ts';
+import { ROLE_ID_FILE } from '../ceremony-protocol/scripts/auth-method-schema.ts';
 import { loadCeremonyScript } from '../ceremony/engine/load-ceremony-script.ts';
 import type { ParticipantInteraction } from '../ceremony/people/participant-prompts.ts';
-import { ROSTER_FILE } from '../ceremony/roster/save.ts';
-import { loadRoster } from '../ceremony/roster/roster.ts';
+import { loadRoster } from '../ceremony-protocol/roster/roster.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { readTextFile } from '../core/files/files.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
@@ -17,6 +16,7 @@ import { type SealMigrationStanzas, withSimulatedOperator } from './simulated-op
 import { type CustodianWithShareFile, createSimulatedParticipants } from './simulated-participants.ts';
 import { REHEARSAL_CLUSTER } from './render-ceremony-scripts.ts';
 import { createTemporaryServers } from '../ceremony/snapshot/start-temporary-server.ts';
+import { ROSTER_FILE } from '../record/folder.ts';
 
 export const SECRET_ID_FILE = 'ceremony-login.secret-id';
 

@@ -1,7 +1,7 @@
-import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import type { InitScript } from '../ceremony-protocol/scripts/init.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
-import { listCeremonyScriptCustodians, loadCeremonyScript } from '../ceremony/engine/load-ceremony-script.ts';
-import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
+import { loadCeremonyScript } from '../ceremony/engine/load-ceremony-script.ts';
+import { type BaseCeremonyScript, listCeremonyScriptCustodians } from '../ceremony-protocol/scripts/common-fields.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readCeremonyTemplate } from '../core/files/ceremony-templates.ts';
 

@@ -1,12 +1,12 @@
 import { dirname } from 'node:path';
-import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import type { InitScript } from '../ceremony-protocol/scripts/init.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
-import { withActivePeerSession } from '../ceremony/cluster/active-node.ts';
+import { withActivePeerSession } from '../ceremony-protocol/cluster/active-node.ts';
 import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
 import { checkRaftVoters } from '../ceremony/rotation/raft-voters.ts';
-import { loadRoster } from '../ceremony/roster/roster.ts';
+import { loadRoster } from '../ceremony-protocol/roster/roster.ts';
 import { saveSnapshot } from '../ceremony/snapshot/save.ts';
-import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony-protocol/scripts/common-fields.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';

@@ -1,12 +1,11 @@
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/auth-method-schema.ts';
-import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import { waitForActivePeer, hasUnsealedStandby } from '../ceremony/cluster/active-node.ts';
-import { REPORT_FILE } from '../ceremony/record/folder.ts';
-import { ROSTER_FILE } from '../ceremony/roster/save.ts';
-import { loadRoster } from '../ceremony/roster/roster.ts';
-import { slugifyPersonName } from '../ceremony/engine/ceremony-script-schema.ts';
+import { buildCeremonyAuthSettings } from '../ceremony-protocol/scripts/auth-method-schema.ts';
+import type { InitScript } from '../ceremony-protocol/scripts/init.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../ceremony-protocol/cluster/active-node.ts';
+import { REPORT_FILE, ROSTER_FILE } from '../record/folder.ts';
+import { loadRoster } from '../ceremony-protocol/roster/roster.ts';
+import { slugifyPersonName } from '../ceremony-protocol/scripts/common-fields.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import { toFileError } from '../core/files/file-errors.ts';

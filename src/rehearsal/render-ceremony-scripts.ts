@@ -1,15 +1,14 @@
-import type { ApiWrite } from '../ceremony/plan/apply-vault-api-writes.ts';
-import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import type { InitScript } from '../ceremony-protocol/scripts/init.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
-import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
-import { listCeremonyScriptCustodians } from '../ceremony/engine/load-ceremony-script.ts';
-import type { RootTokenPlan } from '../ceremony/plan/root-token-plan-schema.ts';
-import type { BaseCeremonyScript } from '../ceremony/engine/ceremony-script-schema.ts';
+import type { RestartScript } from '../ceremony-protocol/scripts/restart.ts';
+import type { RootTokenPlan } from '../ceremony-protocol/scripts/root-token-plan-schema.ts';
+import { type BaseCeremonyScript, listCeremonyScriptCustodians } from '../ceremony-protocol/scripts/common-fields.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './load-rehearsal-plan.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
 import { PEER_FILES } from '../local-cluster/cluster-files.ts';
+import type { ApiWrite } from '../ceremony-protocol/scripts/api-write-schema.ts';
 
 /*
  * Adapts the user's scripts to the temporary cluster, by replacing every reference to the real environment: keys, the

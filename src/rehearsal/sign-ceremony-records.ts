@@ -1,10 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { locateRecord } from '../ceremony/record/folder.ts';
-import { listParticipants } from '../ceremony/record/participants.ts';
-import { readRecord } from '../ceremony/record/read.ts';
-import { signRecord } from '../ceremony/record/signatures.ts';
-import { verifyRecordFolder } from '../ceremony/record/verify.ts';
+import { locateRecord } from '../record/folder.ts';
+import { listParticipants } from '../record/participants.ts';
+import { readRecord } from '../record/read.ts';
+import { signRecord } from '../record/signatures.ts';
+import { verifyRecordFolder } from '../record/verify.ts';
 import { readTextFile } from '../core/files/files.ts';
 import type { ExternalPrograms } from '../core/programs/external-programs.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';

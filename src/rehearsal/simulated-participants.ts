@@ -9,7 +9,7 @@ import type {
   ShareDecryptionConfirmation,
   SharePromptDetails,
 } from '../ceremony/people/participant-prompts.ts';
-import { fingerprintShare, parseShare } from '../ceremony/shares/share.ts';
+import { fingerprintShare, parseShare } from '../ceremony-protocol/shares/share.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
 
 /** A custodian, and the file with their encrypted share. */

@@ -1,4 +1,4 @@
-import { RecordedCeremonies } from '../ceremony/record/audit/load-ceremony-records.ts';
+import { RecordedCeremonies } from '../record/audit/load-ceremony-records.ts';
 import { ExpectedConfigChangeMatcher } from '../vault/setup/expected-config-changes.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';

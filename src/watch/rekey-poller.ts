@@ -1,5 +1,5 @@
 import { rethrowUnlessQuorateError } from '../core/errors.ts';
-import type { PeerStatus } from '../ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../ceremony-protocol/cluster/peer-status.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import { apiCall } from '../vault/api/node-vault-commands.ts';
 import { createRekeyAuditEntry } from '../vault/audit/server-log.ts';

@@ -1,5 +1,10 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
-import { describePeerState, isLeaderless, isPeerUnsealed, fetchPeerStatuses } from '../ceremony/cluster/peer-status.ts';
+import {
+  describePeerState,
+  isLeaderless,
+  isPeerUnsealed,
+  fetchPeerStatuses,
+} from '../ceremony-protocol/cluster/peer-status.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { CeremonyRecordMatcher } from './match-ceremony-records.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';

@@ -1,5 +1,5 @@
-import { parseAuditedRequest } from '../ceremony/record/audit/requests-in-audit-log.ts';
-import { AuditedKeyOperationTracker } from '../ceremony/record/audit/rekey-and-generate-root-tracker.ts';
+import { parseAuditedRequest } from '../record/audit/requests-in-audit-log.ts';
+import { AuditedKeyOperationTracker } from '../record/audit/rekey-and-generate-root-tracker.ts';
 import { endpointPath } from '../vault/api/node-vault-commands.ts';
 import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';
 import type { AuditEntryWithTimestamp } from '../vault/audit/parser.ts';

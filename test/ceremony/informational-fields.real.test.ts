@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Roster } from '../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../src/ceremony-protocol/roster/schema.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { IS_SAMPLED, sample, SEED } from '../sample.ts';

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { rootTokenPlanSchema } from '../../src/ceremony/plan/root-token-plan-schema.ts';
+import { rootTokenPlanSchema } from '../../src/ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { parseYamlDocument } from '../../src/core/documents/yaml.ts';
 import { buildRateLimitQuotaRequests } from '../../src/edge/quotas.ts';
 import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';

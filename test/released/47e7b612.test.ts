@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadAccessSetupFile } from '../../src/access/setup-file-schema.ts';
 import { loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
-import type { RecordVerification } from '../../src/ceremony/record/verify.ts';
+import type { RecordVerification } from '../../src/record/verify.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
 import { readWatchState } from '../../src/watch/follow/state-file.ts';

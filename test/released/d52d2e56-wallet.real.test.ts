@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { parseCustodianReceipt } from '../../src/ceremony/remote/custodian-receipt.ts';
+import { parseCustodianReceipt } from '../../src/ceremony-protocol/messages/custodian-receipt.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import { type LiveCluster, temporaryFolder } from '../support/cluster.ts';

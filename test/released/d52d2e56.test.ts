@@ -4,13 +4,13 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { parseCeremonyStatusMessage } from '../../src/ceremony/remote/ceremony-status-message.ts';
-import { parseCustodianReceipt } from '../../src/ceremony/remote/custodian-receipt.ts';
+import { parseCeremonyStatusMessage } from '../../src/ceremony-protocol/messages/ceremony-status-message.ts';
+import { parseCustodianReceipt } from '../../src/ceremony-protocol/messages/custodian-receipt.ts';
 import {
   deriveVerificationWords,
   hashCeremonyInvitation,
   parseCeremonyInvitation,
-} from '../../src/ceremony/remote/invitation.ts';
+} from '../../src/ceremony-protocol/messages/invitation.ts';
 import { readHandover } from '../../src/wallet/library/node.ts';
 import { at } from '../support/http.ts';
 import { type Ended, quorateHere } from '../support/quorate.ts';

@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { authSchema } from '../../src/config/auth-methods.ts';
 import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
 import { loadCeremonyScript } from '../../src/ceremony/engine/load-ceremony-script.ts';
-import { loadRoster } from '../../src/ceremony/roster/roster.ts';
+import { loadRoster } from '../../src/ceremony-protocol/roster/roster.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { RELEASED } from '../support/released.ts';
 

@@ -3,7 +3,7 @@ import { chmod, cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { loadRoster } from '../../src/ceremony/roster/roster.ts';
+import { loadRoster } from '../../src/ceremony-protocol/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { decodeBlobInfo } from '../../src/hsm/kms/protobuf-messages.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';

@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { renderRoster } from '../../src/ceremony/roster/roster.ts';
+import { renderRoster } from '../../src/ceremony-protocol/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 import { reserveFreePorts } from '../../src/local-cluster/ports.ts';

@@ -2,7 +2,7 @@ import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ROLE_ID_FILE } from '../../src/ceremony/kinds/init/auth-method-schema.ts';
+import { ROLE_ID_FILE } from '../../src/ceremony-protocol/scripts/auth-method-schema.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';

@@ -19,11 +19,15 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'secrets': [...FOUNDATION, 'credentials'],
   'wallet': [...FOUNDATION, 'hsm'],
   'exec': [...FOUNDATION, 'credentials', 'database'],
-  'ceremony': [...FOUNDATION, 'local-cluster', 'hsm', 'wallet'],
+  'record': FOUNDATION,
+  'ceremony-protocol': [...FOUNDATION, 'record'],
+  // Never `ceremony`: a reviewer of a custodian's machine must not have to read the administrator's side.
+  'custodian': [...FOUNDATION, 'wallet', 'record', 'ceremony-protocol'],
+  'ceremony': [...FOUNDATION, 'local-cluster', 'hsm', 'wallet', 'record', 'ceremony-protocol', 'custodian'],
   'deploy': [...FOUNDATION, 'edge', 'wallet'],
-  'separation': [...FOUNDATION, 'local-cluster', 'ceremony'],
-  'watch': [...FOUNDATION, 'access', 'wallet', 'ceremony'],
-  'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'ceremony'],
+  'separation': [...FOUNDATION, 'local-cluster', 'ceremony-protocol'],
+  'watch': [...FOUNDATION, 'access', 'wallet', 'record', 'ceremony-protocol'],
+  'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'record', 'ceremony-protocol', 'ceremony'],
 };
 /** The entry point and the command table, above all features. */
 const TOP = 'main';

@@ -2,7 +2,7 @@ import { QuorateError } from '../../src/core/errors.ts';
 import { join } from 'node:path';
 import type { CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
 import { getIssuedSharePath } from '../../src/ceremony/kinds/init/initialise.ts';
-import type { InitScript } from '../../src/ceremony/kinds/init/script.ts';
+import type { InitScript } from '../../src/ceremony-protocol/scripts/init.ts';
 import type { ParticipantInteraction } from '../../src/ceremony/people/participant-prompts.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { openPgp } from '../../src/core/openpgp/keys.ts';

@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { RecordLine } from '../../src/ceremony/record/events.ts';
-import { locateRecord } from '../../src/ceremony/record/folder.ts';
-import { readValidRecord } from '../../src/ceremony/record/read.ts';
-import { verifyRecordFolder } from '../../src/ceremony/record/verify.ts';
+import type { RecordLine } from '../../src/record/events.ts';
+import { locateRecord } from '../../src/record/folder.ts';
+import { readValidRecord } from '../../src/record/read.ts';
+import { verifyRecordFolder } from '../../src/record/verify.ts';
 import { loadExternalPrograms } from '../../src/core/programs/external-programs.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import type { Crew } from './ceremony.ts';

@@ -2,10 +2,10 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
-import type { RecordLine } from '../../src/ceremony/record/events.ts';
-import { renderRoster } from '../../src/ceremony/roster/roster.ts';
-import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { fingerprintShare, parseShare } from '../../src/ceremony/shares/share.ts';
+import type { RecordLine } from '../../src/record/events.ts';
+import { renderRoster } from '../../src/ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../src/ceremony-protocol/roster/schema.ts';
+import { fingerprintShare, parseShare } from '../../src/ceremony-protocol/shares/share.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { Secret } from '../../src/core/secret.ts';
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import type { Roster } from '../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../src/ceremony-protocol/roster/schema.ts';
 import { PEER_FILES } from '../../src/local-cluster/cluster-files.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atThisEnd } from './at-end.ts';

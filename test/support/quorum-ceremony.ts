@@ -4,8 +4,8 @@ import type {
   ParticipantInteraction,
   SharePromptDetails,
 } from '../../src/ceremony/people/participant-prompts.ts';
-import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { fingerprintShare, parseShare } from '../../src/ceremony/shares/share.ts';
+import type { Roster } from '../../src/ceremony-protocol/roster/schema.ts';
+import { fingerprintShare, parseShare } from '../../src/ceremony-protocol/shares/share.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';

@@ -1,7 +1,7 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { Roster } from '../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../src/ceremony-protocol/roster/schema.ts';
 import { PEER_FILES } from '../../src/local-cluster/cluster-files.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { faultsOf } from './completion.ts';

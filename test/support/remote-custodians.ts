@@ -5,8 +5,8 @@ import {
   type CeremonyInvitation,
   deriveVerificationWords,
   parseCeremonyInvitation,
-} from '../../src/ceremony/remote/invitation.ts';
-import { buildCustodianReceiptFileName } from '../../src/ceremony/remote/joining/share-submission-journal.ts';
+} from '../../src/ceremony-protocol/messages/invitation.ts';
+import { buildCustodianReceiptFileName } from '../../src/custodian/joining/share-submission-journal.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';

@@ -1,7 +1,7 @@
 import { chmod, cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { unwrapCustodianTokenFile } from '../../src/ceremony/remote/joining/unwrap-custodian-token.ts';
+import { unwrapCustodianTokenFile } from '../../src/ceremony-protocol/tickets/unwrap-custodian-token.ts';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
 import type { Apart, Custodian, Invited } from './remote-custodians.ts';

@@ -3,7 +3,7 @@ import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
-import { deriveVerificationWords, parseCeremonyInvitation } from '../../src/ceremony/remote/invitation.ts';
+import { deriveVerificationWords, parseCeremonyInvitation } from '../../src/ceremony-protocol/messages/invitation.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { PeerStatus } from '../../src/ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../../src/ceremony-protocol/cluster/peer-status.ts';
 import type { VaultResponse } from '../../src/vault/cluster/peer.ts';
 import { RekeyPoller } from '../../src/watch/rekey-poller.ts';
 import { createWatchRules } from '../../src/watch/create-rules.ts';

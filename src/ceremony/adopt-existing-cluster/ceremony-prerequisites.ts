@@ -1,11 +1,11 @@
 import { buildAppRoleSettings } from '../kinds/init/approle.ts';
-import type { ApiWrite } from '../plan/apply-vault-api-writes.ts';
-import type { InitScript } from '../kinds/init/script.ts';
+import type { InitScript } from '../../ceremony-protocol/scripts/init.ts';
 import { loadCeremonyScript } from '../engine/load-ceremony-script.ts';
-import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { PolicyRule, VaultResource } from '../../vault/setup/resource.ts';
 import { readCeremonyTemplate } from '../../core/files/ceremony-templates.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../ceremony-protocol/cluster/ceremony-lock-location.ts';
+import type { ApiWrite } from '../../ceremony-protocol/scripts/api-write-schema.ts';
 
 /** The AppRole that ceremonies use, as `ceremonies/init.yaml` creates it. */
 export interface CeremonyAppRole {

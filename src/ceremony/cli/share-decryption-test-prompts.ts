@@ -42,7 +42,7 @@ export function createShareDecryptionTestPrompts(
   };
 
   async function proveHere(issued: IssuedShare, how: string): Promise<ShareDecryptionConfirmation> {
-    const { fingerprintShare, parseShare } = await import('../shares/share.ts');
+    const { fingerprintShare, parseShare } = await import('../../ceremony-protocol/shares/share.ts');
     const text = await decryptShare(issued);
     try {
       const share = parseShare(text, { single: issued.single });
@@ -64,10 +64,9 @@ export function createShareDecryptionTestPrompts(
       expects: { start: PROOF_START },
     });
     if (line === '') return undefined;
-    const { x, salt, sha256 } = (await import('../shares/share-decryption-proof.ts')).parseShareDecryptionProof(
-      line,
-      issued,
-    );
+    const { x, salt, sha256 } = (
+      await import('../../ceremony-protocol/shares/share-decryption-proof.ts')
+    ).parseShareDecryptionProof(line, issued);
     return { x, salt, sha256, how: "proof of decryption from the custodian's own machine" };
   }
 

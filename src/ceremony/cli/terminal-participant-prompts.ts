@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { ShareInput, ParticipantInteraction, SharePromptDetails } from '../people/participant-prompts.ts';
-import type { Roster } from '../roster/schema.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import {
   type PassphrasePromptDetails,
@@ -18,7 +18,7 @@ import {
   readShareFromPromptedPath,
   readShareSource,
   type ShareSource,
-} from './share-sources.ts';
+} from '../../custodian/cli/share-sources.ts';
 
 interface TerminalParticipantsOptions {
   readonly roster?: Roster;
@@ -242,7 +242,7 @@ function withCustodianKey(context: CommandContext, gpg: ExternalPrograms['gpg'])
     ...gpg,
     async decrypt(message, options) {
       if (options?.home !== undefined) return gpg.decrypt(message, options);
-      const keys = await (await import('./custodian-keys.ts')).openCustodianKeys(context);
+      const keys = await (await import('../../custodian/cli/custodian-keys.ts')).openCustodianKeys(context);
       try {
         return await ((await keys.isRecipient(message)) ? keys.decrypt(message) : gpg.decrypt(message, options));
       } finally {

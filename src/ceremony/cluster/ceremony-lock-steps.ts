@@ -5,7 +5,11 @@ import { cancelOperationsAfterTimeout } from '../engine/input-timeout.ts';
 import { isFailedCheckOverridden } from '../preflight/findings.ts';
 import { readRecordOfCrashedCeremony } from '../engine/ceremony-history.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
-import { requireClusterLeader, type ActiveNodeSession, withPeerSession } from './active-node.ts';
+import {
+  requireClusterLeader,
+  type ActiveNodeSession,
+  withPeerSession,
+} from '../../ceremony-protocol/cluster/active-node.ts';
 import {
   acquireCeremonyLock,
   describeLockHolder,
@@ -15,11 +19,11 @@ import {
   isLockRecordedAsHeld,
   writeOperationNonceToLock,
 } from './ceremony-lock.ts';
-import { getCeremonyOpenedEvent } from '../record/events.ts';
-import { findAdministrator } from '../record/participants.ts';
+import { getCeremonyOpenedEvent } from '../../record/events.ts';
+import { findAdministrator } from '../../record/participants.ts';
 import { cancelRecordedKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 import { findPendingOperations } from '../rotation/find-pending-rekey-or-generate-root.ts';
-import { fetchPeerStatuses } from './peer-status.ts';
+import { fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 
 export const CEREMONY_LOCK_CHECK = 'lock';
 /** Errors after which a write may still have taken effect. A failover can fail a request with any of them. */

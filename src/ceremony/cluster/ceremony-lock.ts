@@ -1,9 +1,10 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions, PeerSession } from '../../vault/cluster/peer.ts';
-import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
+import { updateKvV2Entry, readKvV2Entry } from '../../vault/kv/check-and-set.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 /**
  * The ceremony lock allows one ceremony at a time per cluster, including all its namespaces. It is a KV version 2 entry
@@ -12,8 +13,6 @@ import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/fi
  * `acquireCeremonyLock`.
  */
 
-/** Location of the lock entry. The ceremony policy in ceremonies/init.yaml allows only this path. */
-export const CEREMONY_LOCK_LOCATION: KvV2Location = { mount: 'quorate', path: 'ceremony-lock' };
 const LOCK_API_PATH = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
 
 const lockHolderSchema = v.object({

@@ -4,7 +4,7 @@ import {
   isRemovedFromRaft,
   type PeerStatus,
   REMOVED_FROM_RAFT_MESSAGE,
-} from './peer-status.ts';
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 
 /** A reason why a cluster or a peer does not serve requests, with the next step. */
 export interface ClusterDiagnosis {

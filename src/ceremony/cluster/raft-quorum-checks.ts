@@ -11,7 +11,11 @@ import {
   isFailedCheckOverridden,
 } from '../preflight/findings.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { requireActivePeer, withActiveNodeChangeDetection, withActivePeerSession } from './active-node.ts';
+import {
+  requireActivePeer,
+  withActiveNodeChangeDetection,
+  withActivePeerSession,
+} from '../../ceremony-protocol/cluster/active-node.ts';
 import { RAFT_VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { pollUntil } from '../../core/retry.ts';

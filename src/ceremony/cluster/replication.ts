@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
-import type { PeerStatus } from './peer-status.ts';
+import type { PeerStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import type { ClusterDiagnosis } from './diagnose-cluster.ts';
 import { pollUntil } from '../../core/retry.ts';
 

@@ -289,7 +289,7 @@ async function offerDrill(context: CommandContext, cluster: ConnectedCluster, sk
   const { prompts, output } = context;
   if (skipPrompt || !prompts.interactive || output.format !== 'table') return;
   const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
-    import('./ceremony/resolve-cluster-or-namespace.ts'),
+    import('../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts'),
     import('./ceremony-command.ts'),
   ]);
   const { roster } = await loadRosters(context, cluster.name);

@@ -1,4 +1,4 @@
-import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 

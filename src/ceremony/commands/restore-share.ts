@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
-import { shareInputOptions } from '../cli/share-sources.ts';
+import { shareInputOptions } from '../../custodian/cli/share-sources.ts';
 import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';

@@ -57,7 +57,7 @@ export const command = defineCommand({
 async function readPlan(path: string): Promise<unknown> {
   const [{ parseYamlDocument }, { rootTokenPlanSchema }] = await Promise.all([
     import('../../core/documents/yaml.ts'),
-    import('../plan/root-token-plan-schema.ts'),
+    import('../../ceremony-protocol/scripts/root-token-plan-schema.ts'),
   ]);
   return parseYamlDocument(await readTextFile(path), rootTokenPlanSchema, { file: path });
 }

@@ -9,7 +9,7 @@ import {
   isRemovedFromRaft,
   type PeerStatus,
   fetchPeerStatuses,
-} from '../cluster/peer-status.ts';
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { formatTableToWidth, wrapLines } from '../../core/text-layout.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';

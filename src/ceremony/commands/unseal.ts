@@ -1,8 +1,8 @@
 import { relative } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { diagnoseCluster } from '../cluster/diagnose-cluster.ts';
-import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
-import { isPeerUnsealed, type PeerStatus } from '../cluster/peer-status.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../../ceremony-protocol/cluster/active-node.ts';
+import { isPeerUnsealed, type PeerStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
@@ -10,11 +10,11 @@ import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import {
   findConfiguredClusterNameByAddress,
   formatClusterOrNamespaceName,
-} from './ceremony/resolve-cluster-or-namespace.ts';
+} from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 import { formatShareProgressTable } from '../cli/share-progress-table.ts';
-import { shareInputOptions } from '../cli/share-sources.ts';
+import { shareInputOptions } from '../../custodian/cli/share-sources.ts';
 
 interface PeerStateRow {
   readonly name: string;
@@ -69,7 +69,7 @@ export const command = defineCommand({
       import('../engine/load-ceremony-script.ts'),
       import('../../core/documents/yaml.ts'),
       import('./ceremony/runner.ts'),
-      import('../cluster/peer-status.ts'),
+      import('../../ceremony-protocol/cluster/peer-status.ts'),
     ]);
     const toRow = (status: PeerStatus): PeerStateRow => ({
       name: status.peer.name,

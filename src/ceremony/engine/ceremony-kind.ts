@@ -1,34 +1,19 @@
-import type { GenericSchema } from 'valibot';
 import type { CeremonyPolicy } from '../../config/config.ts';
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
 import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
-import type { Peer, SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
+import type { SealStatus } from '../../vault/cluster/peer.ts';
 import type { Wallet } from '../../wallet/shares/share-version-state.ts';
 import type { MpcNode } from '../../wallet/shares/mpc-node-types.ts';
 import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
 import type { CeremonyDependencies } from './ceremony-dependencies.ts';
 import type { ParticipantInteraction } from '../people/participant-prompts.ts';
-import type { RecordEvent, RecordLine } from '../record/events.ts';
-import type { BaseCeremonyScript } from './ceremony-script-schema.ts';
+import type { RecordEvent, RecordLine } from '../../record/events.ts';
+import type { BaseCeremonyScript, ScriptFormat } from '../../ceremony-protocol/scripts/common-fields.ts';
 import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';
-import type { Roster } from '../roster/schema.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import type { TemporaryServers } from '../snapshot/temporary-server.ts';
 import type { PreflightFinding } from '../preflight/findings.ts';
-
-export interface CeremonyCluster {
-  /** The cluster's name in quorate.yaml, followed by the namespace if there is one: `prod-eu/team/a`. */
-  readonly name: string;
-  /** The servers, scoped to the namespace if there is one. */
-  readonly peers: readonly Peer[];
-  /** The sealable namespace in which the ceremony runs. */
-  readonly namespace?: string;
-  /** Full path of the login namespace in quorate.yaml; absent for the root namespace. */
-  readonly home?: string;
-  /** The sealable namespaces listed in quorate.yaml. */
-  readonly namespaces?: readonly string[];
-  /** The folders of quorate.yaml and of the roster. The custodians' public keys may be in `keys/` there. */
-  readonly configFolders?: readonly string[];
-}
+import type { ClusterAccess, CeremonyCluster } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 export interface MpcWalletNodeSelector {
   readonly wallet: string;
@@ -45,8 +30,7 @@ export interface MpcWalletNode {
 }
 
 /** The context in which a step runs. Kinds know nothing of terminals, files outside the folder, or other programs. */
-export interface CeremonyContext {
-  readonly cluster: CeremonyCluster;
+export interface CeremonyContext extends ClusterAccess {
   readonly people: ParticipantInteraction;
   /** The channel to custodians who take part from their own machines; absent if all custodians are present. */
   readonly remote?: RemoteCustodians;
@@ -63,12 +47,6 @@ export interface CeremonyContext {
   /** The record so far. `record` appends an event, fills in `step`, and resolves once the event is on disk. */
   readonly events: readonly RecordLine[];
   record(event: RecordEvent): Promise<void>;
-  readonly signal: AbortSignal;
-  /**
-   * Logs in to a peer as configured in quorate.yaml. The caller closes the session.
-   * @throws QuorateError `token-missing`, `denied`.
-   */
-  login(peer: Peer): Promise<PeerSession>;
   /** Returns the cluster, login and rosters for a sealable namespace of the same cluster. */
   enter?(namespace: string): Promise<Pick<CeremonyContext, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
   /**
@@ -121,11 +99,7 @@ export interface CeremonyStep {
 }
 
 /** A kind of ceremony, for scripts of type `S`. */
-export interface CeremonyKind<S extends BaseCeremonyScript = BaseCeremonyScript> {
-  readonly name: string;
-  readonly schema: GenericSchema<unknown, S>;
-  /** Runs the validations that a schema cannot express, and returns all errors. */
-  faults(script: S): readonly string[];
+export interface CeremonyKind<S extends BaseCeremonyScript = BaseCeremonyScript> extends ScriptFormat<S> {
   /** Reads the live cluster and the keys; changes nothing. */
   preflight(script: S, run: PreflightContext, keys: PgpKeysByOwner): Promise<readonly PreflightFinding[]>;
   /**

@@ -14,21 +14,21 @@ import {
 } from '../preflight/findings.ts';
 import { warnOfPodsWithoutTls } from '../preflight/common-checks.ts';
 import type { CeremonyContext, CeremonyStep } from './ceremony-kind.ts';
-import {
-  listCeremonyScriptCustodians,
-  type LoadedCeremonyScript,
-  checkCeremonyScriptPublicKeys,
-  addRosterSshKeys,
-} from './load-ceremony-script.ts';
+import { type LoadedCeremonyScript, checkCeremonyScriptPublicKeys, addRosterSshKeys } from './load-ceremony-script.ts';
 import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-ceremony-conflicts.ts';
-import { extractAuditHmacInput, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
-import { isCeremonyComplete, filterRecordLines, getCeremonyOpenedEvent, type RecordEvent } from '../record/events.ts';
-import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
-import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
-import { sha256 } from '../record/line-format.ts';
-import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/output-checksums.ts';
-import { listParticipants } from '../record/participants.ts';
-import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
+import { extractAuditHmacInput, recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
+import {
+  isCeremonyComplete,
+  filterRecordLines,
+  getCeremonyOpenedEvent,
+  type RecordEvent,
+} from '../../record/events.ts';
+import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../../record/folder.ts';
+import { type IssuedShareSet, summariseIssuedShares } from '../../record/issued-shares.ts';
+import { sha256 } from '../../record/line-format.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../../record/output-checksums.ts';
+import { listParticipants } from '../../record/participants.ts';
+import { createRecord, type CeremonyRecorder, reopenRecord } from '../../record/recorder.ts';
 import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
 import { isRunningWithoutToken } from '../root-generation/unauthenticated-endpoints.ts';
 import { withRecordFolderLock } from './record-folder-lock.ts';
@@ -37,6 +37,7 @@ import {
   buildParticipantEvents,
   findCustodiansMissingFromScript,
 } from '../people/participants.ts';
+import { listCeremonyScriptCustodians } from '../../ceremony-protocol/scripts/common-fields.ts';
 
 /*
  * The ceremony engine. commands/ turns options into a script (`runCeremonyCommand`) and sets up the participants, the

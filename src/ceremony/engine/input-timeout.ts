@@ -1,6 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
-import { filterRecordLines } from '../record/events.ts';
+import { filterRecordLines } from '../../record/events.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
 import { cancelStaleKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 

@@ -1,13 +1,15 @@
-import * as v from 'valibot';
-import { parseYamlDocument } from '../../core/documents/yaml.ts';
-import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyKind } from './ceremony-kind.ts';
 import { loadPgpKeys, type PgpKeyReference, type PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import { loadCeremonyKind } from './ceremony-kind-registry.ts';
-import type { Roster } from '../roster/schema.ts';
-import type { BaseCeremonyScript, Custodian } from './ceremony-script-schema.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
+import {
+  type BaseCeremonyScript,
+  type Custodian,
+  listCeremonyScriptCustodians,
+} from '../../ceremony-protocol/scripts/common-fields.ts';
 import type { CeremonyDependencies } from './ceremony-dependencies.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
+import { readScriptKind, parseScript } from '../../ceremony-protocol/scripts/parse-script.ts';
 
 /** A parsed and validated script, with the kind that runs it. */
 export interface LoadedCeremonyScript {
@@ -17,29 +19,18 @@ export interface LoadedCeremonyScript {
   readonly text: string;
 }
 
-const scriptKindSchema = v.object({ ceremony: v.string() });
-
 /**
  * Parses a script and validates it against its kind's schema and rules.
  * @throws QuorateError `document-invalid` listing every error; `usage` for an unknown kind.
  */
 export async function loadCeremonyScript(text: string, file: string): Promise<LoadedCeremonyScript> {
-  const { ceremony } = parseYamlDocument(text, scriptKindSchema, { file });
-  const kind = await loadCeremonyKind(ceremony);
-  const script = parseYamlDocument(text, kind.schema, { file });
-  const steps = new Set(kind.steps(script, new Map()).map((step) => step.id));
-  const problems = [
-    ...kind.faults(script),
-    ...script.people
+  const kind = await loadCeremonyKind(readScriptKind(text, file));
+  const script = parseScript(kind, text, file, (parsed) => {
+    const steps = new Set(kind.steps(parsed, new Map()).map((step) => step.id));
+    return parsed.people
       .filter(({ before }) => !steps.has(before))
-      .map(({ before }) => `people: unknown step ${before}; the steps are ${[...steps].join(', ')}`),
-  ];
-  if (problems.length > 0) {
-    throw new QuorateError('document-invalid', `${file} is not a valid ceremony script`, {
-      faults: problems.map((message) => ({ message })),
-      hint: 'Correct the ceremony script; nothing was changed.',
-    });
-  }
+      .map(({ before }) => `people: unknown step ${before}; the steps are ${[...steps].join(', ')}`);
+  });
   return { kind, script, text };
 }
 
@@ -81,11 +72,6 @@ export function checkNoPlaceholderSshKeys(script: BaseCeremonyScript): Preflight
           'Replace the placeholder with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
         ),
       ];
-}
-
-/** Returns the script's custodians, or an empty list if its kind has none. */
-export function listCeremonyScriptCustodians(script: object): readonly Custodian[] {
-  return (script as { custodians?: readonly Custodian[] }).custodians ?? [];
 }
 
 /**

@@ -1,8 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import type { ManualStep } from '../people/participant-prompts.ts';
-import { filterRecordLines, type RecordLine, type RecordEventByName } from '../record/events.ts';
-import type { BaseCeremonyScript } from './ceremony-script-schema.ts';
+import { filterRecordLines, type RecordLine, type RecordEventByName } from '../../record/events.ts';
+import type { BaseCeremonyScript } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** A manual step that a script requires before a ceremony step. */

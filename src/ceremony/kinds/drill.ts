@@ -1,31 +1,24 @@
-import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
+import { withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
 import { withLockReleaseOnError, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { runShareDrill } from '../rotation/test-shares-with-trial-rekey.ts';
-import { RotationOperation, type KeyRotationKind } from '../rotation/rotation-api.ts';
+import { RotationOperation, type KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { detectKeyRotationKind, runRotationPreflight } from '../rotation/preflight.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
-import { saveRosterInRecordFolder } from '../roster/save.ts';
-import { markSharesVerified } from '../roster/roster.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { saveRosterInRecordFolder } from '../engine/save-roster.ts';
+import { markSharesVerified } from '../../ceremony-protocol/roster/roster.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { wrapLines } from '../../core/text-layout.ts';
-
-const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_CEREMONY_SCRIPT_FIELDS });
-
-type DrillScript = v.InferOutput<typeof drillScript>;
+import { type DrillScript, DRILL_FORMAT } from '../../ceremony-protocol/scripts/drill.ts';
 
 /** Verifies that the shares of the custodians present are valid, without changing the cluster's keys. */
 export const drillCeremony: CeremonyKind<DrillScript> = {
-  name: 'drill',
-  schema: drillScript,
-  faults: (script) => validateParticipants(script),
+  ...DRILL_FORMAT,
   preflight: (_script, run) => runRotationPreflight(run, { takesEffect: false }),
   remoteNeeds: (_script, seal) => ({
     usesRoster: true,

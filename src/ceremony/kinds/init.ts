@@ -7,17 +7,12 @@ import {
   checkSameVersion,
   checkThresholdPolicy,
 } from '../preflight/common-checks.ts';
-import { validateParticipants, validateShareCounts } from '../engine/ceremony-script-schema.ts';
-import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
-import { type InitScript, initScriptSchema } from './init/script.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
+import { type InitScript, INIT_FORMAT } from '../../ceremony-protocol/scripts/init.ts';
 import { initialiseClusterStep } from './init/initialise.ts';
-import {
-  configureNewNamespaceStep,
-  validateNamespaceInit,
-  checkCeremonyLockBeforeNamespaceInit,
-} from './init/sealable-namespace.ts';
+import { configureNewNamespaceStep, checkCeremonyLockBeforeNamespaceInit } from './init/sealable-namespace.ts';
 import { verifyIssuedSharesStep } from './init/verify-shares.ts';
-import { validateRemoteCustodians, warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
+import { warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
 import { writeInitialRosterStep } from './init/write-custodian-roster.ts';
 import { UserpassPasswordCache } from './init/ceremony-credentials.ts';
 import { RootTokenSession } from './init/root-token-session.ts';
@@ -29,23 +24,6 @@ import {
 } from './init/bootstrap-steps.ts';
 import { unsealNewClusterStep } from './init/unseal.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-
-/** Checks that every recipient has an OpenPGP key, or that none has and the script sets `insecure-plain-shares`. */
-function validatePgpKeys(script: InitScript): string[] {
-  const keyless = script.custodians.filter(({ pgp }) => pgp === undefined).map(({ name }) => name);
-  if (script['insecure-plain-shares']) {
-    const hasKeys = keyless.length < script.custodians.length || script['root-token'] !== undefined;
-    return hasKeys
-      ? ['insecure-plain-shares cannot be combined with OpenPGP keys; remove the setting or the keys']
-      : [];
-  }
-  return [
-    ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
-    ...(script['root-token'] === undefined && script.namespace === undefined
-      ? ['root-token in the ceremony script has no OpenPGP key to encrypt the initial root token to']
-      : []),
-  ];
-}
 
 /** Fails in preflight if the script has no `ceremony-login`, which would otherwise stop the ceremony at its end. */
 function checkBreakGlassAccess(script: InitScript): PreflightFinding[] {
@@ -135,17 +113,7 @@ async function checkNestedSeals(
  * credentials and revokes the root token. Predictable failures are caught in `preflight`, before any change.
  */
 export const initCeremony: CeremonyKind<InitScript> = {
-  name: 'init',
-  schema: initScriptSchema,
-
-  faults: (script) => [
-    ...validateParticipants(script, script.custodians),
-    ...validateShareCounts(script),
-    ...validatePgpKeys(script),
-    ...validateNamespaceInit(script),
-    ...validateRemoteCustodians(script),
-  ],
-
+  ...INIT_FORMAT,
   async preflight(script, run) {
     const { cluster, policy, signal, enter } = run;
     const statuses = await fetchPeerStatuses(cluster.peers, { signal });

@@ -3,14 +3,14 @@ import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
 import type { CeremonyContext, CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withLockReleaseOnError, CEREMONY_LOCK_CHECK, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { isLockRecordedAsHeld, readCeremonyLock } from '../cluster/ceremony-lock.ts';
-import { getCeremonyOpenedEvent } from '../record/events.ts';
-import { withActivePeerSession } from '../cluster/active-node.ts';
-import { saveRosterInRecordFolder } from '../roster/save.ts';
+import { getCeremonyOpenedEvent } from '../../record/events.ts';
+import { withActivePeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
+import { saveRosterInRecordFolder } from '../engine/save-roster.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
 import { cancelStaleKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
-import { validateParticipants } from '../engine/ceremony-script-schema.ts';
+import { validateParticipants } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {
   type MigrateSealScript,
@@ -34,7 +34,7 @@ import {
   formatUntestedSealWarning,
 } from './migrate-seal/check-transit-seal.ts';
 import { failedCheck, isFailedCheckOverridden, type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';

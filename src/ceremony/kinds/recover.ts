@@ -1,9 +1,8 @@
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { validateSnapshotScript } from '../engine/ceremony-script-schema.ts';
-import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
-import { type RecoverScript, recoverScriptSchema } from './recover/script.ts';
+import { type RecoverScript, RECOVER_FORMAT } from '../../ceremony-protocol/scripts/recover.ts';
 import {
   checkSnapshotAndRosterStep,
   readFailedRotation,
@@ -17,11 +16,7 @@ import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/fi
  * While any peer is still unsealed, resume the rotation instead, which loses no data.
  */
 export const recoverCeremony: CeremonyKind<RecoverScript> = {
-  name: 'recover',
-  schema: recoverScriptSchema,
-
-  faults: validateSnapshotScript,
-
+  ...RECOVER_FORMAT,
   async preflight(script, run) {
     const { cluster, signal } = run;
     const statuses = await fetchPeerStatuses(cluster.peers, { signal });

@@ -6,23 +6,15 @@ import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { takeCeremonySnapshot } from '../rotation/pre-rotation-snapshot.ts';
 import { RAFT_VOTERS_CHECK_CODE } from '../rotation/raft-voters.ts';
-import { validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { runRestartPreflight } from './restart/preflight.ts';
 import { hasRestartBegun, isPeerRestarted } from './restart/restart-progress.ts';
 import { RollingRestart } from './restart/rolling-restart.ts';
-import { type RestartScript, restartScriptSchema } from './restart/script.ts';
+import { type RestartScript, RESTART_FORMAT } from '../../ceremony-protocol/scripts/restart.ts';
 
 /** Restarts or upgrades the peers one at a time, while the cluster keeps serving. */
 export const restartCeremony: CeremonyKind<RestartScript> = {
-  name: 'restart',
-  schema: restartScriptSchema,
-  faults: (script) => [
-    ...validateParticipants(script),
-    ...(script.namespace === undefined
-      ? []
-      : ['namespace: not supported, because a restart applies to the whole cluster']),
-  ],
+  ...RESTART_FORMAT,
   preflight: runRestartPreflight,
   // A drill verifies the shares.
   remoteNeeds: (_script, seal) =>

@@ -19,26 +19,13 @@ import type {
   CeremonyStep,
   MpcWalletNode,
 } from '../engine/ceremony-kind.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import { validateParticipants } from '../engine/ceremony-script-schema.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-backup-passphrase.ts';
-import { type RestoreMpcShareScript, restoreMpcShareScriptSchema } from './restore-share/script.ts';
+import { type RestoreMpcShareScript, RESTORE_SHARE_FORMAT } from '../../ceremony-protocol/scripts/restore-share.ts';
 
 /** Restores an MPC node's key share from its backup, on that node. No other node's share is involved. */
 export const restoreMpcShareCeremony: CeremonyKind<RestoreMpcShareScript> = {
-  name: 'restore-share',
-  schema: restoreMpcShareScriptSchema,
-  faults: (script) => [
-    ...validateParticipants(script),
-    ...(script.namespace === undefined
-      ? []
-      : ["namespace: not supported here; the MPC node's namespace is set in quorate.yaml"]),
-    ...(script.trial && script['go-back']
-      ? [
-          'the settings trial (only test the backup) and go-back (revert to an earlier key share version) cannot be combined',
-        ]
-      : []),
-  ],
+  ...RESTORE_SHARE_FORMAT,
   preflight,
   steps: (script) => (script.trial ? [decryptBackupStep(script)] : [decryptBackupStep(script), readBackStep(script)]),
 };

@@ -5,8 +5,7 @@ import { isFailedCheckOverridden, preflightFailedError } from '../preflight/find
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { readCeremonyLock, releaseCeremonyLock } from '../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../quorum/in-memory-shares.ts';
-import { filterRecordLines, getCeremonyOpenedEvent } from '../record/events.ts';
-import { validateSnapshotScript } from '../engine/ceremony-script-schema.ts';
+import { filterRecordLines, getCeremonyOpenedEvent } from '../../record/events.ts';
 import {
   chooseSnapshot,
   type ChosenSnapshot,
@@ -21,11 +20,14 @@ import {
   collectSnapshotShares,
   getSnapshotShareSet,
 } from '../snapshot/collect-snapshot-shares.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { inPlaceRestoreSteps } from './restore-snapshot/in-place.ts';
 import { rejoinRaftPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
-import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
+import {
+  type RestoreSnapshotScript,
+  RESTORE_SNAPSHOT_FORMAT,
+} from '../../ceremony-protocol/scripts/restore-snapshot.ts';
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
 import { readCeremonyLockTimestamp } from './restore/read-ceremony-lock-time.ts';
 import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
@@ -37,17 +39,7 @@ const STATUS_TIMEOUT_MS = 10_000;
 
 /** Restores a Raft snapshot, either in place or to an empty peer that the other peers then join. */
 export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
-  name: 'restore-snapshot',
-  schema: restoreSnapshotScriptSchema,
-  faults: (script) => [
-    ...validateSnapshotScript(script),
-    ...(script['in-place'] && !script.join
-      ? ['join: cannot be false for an in-place restore, which applies to all peers']
-      : []),
-    ...(script['in-place'] && script.peer !== undefined
-      ? ['peer: cannot be set for an in-place restore, which goes to the active node']
-      : []),
-  ],
+  ...RESTORE_SNAPSHOT_FORMAT,
   preflight: runRestorePreflight,
   // A drill verifies the shares before standbys are restarted. The applicable roster depends on the snapshot.
   remoteNeeds: (script, seal, cluster) =>

@@ -1,4 +1,3 @@
-import * as v from 'valibot';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
@@ -10,11 +9,11 @@ import {
   waitForActivePeer,
   hasUnsealedStandby,
   withActivePeerSession,
-} from '../cluster/active-node.ts';
+} from '../../ceremony-protocol/cluster/active-node.ts';
 import { applyRootTokenPlan, isRootTokenPlanApplied } from '../plan/apply-root-token-plan.ts';
 import { diffPlanAgainstServer } from '../plan/diff-against-server.ts';
-import { type RootTokenPlan, rootTokenPlanSchema, validateRootTokenPlan } from '../plan/root-token-plan-schema.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import type { RootTokenPlan } from '../../ceremony-protocol/scripts/root-token-plan-schema.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import {
   checkClockSkew,
   runAuthenticatedChecks,
@@ -22,7 +21,6 @@ import {
   checkPeersReachable,
   checkSameVersion,
 } from '../preflight/common-checks.ts';
-import { readRootGenerationStatus } from '../root-generation/attempt.ts';
 import { revokeUnexpectedRootTokens, revokeRootToken, revokeOrphanedRootTokens } from '../root-generation/revoke.ts';
 import { cancelLeftoverRootGeneration, generateRootToken } from '../root-generation/generate.ts';
 import { reportStaleRootGenerations } from '../root-generation/stale-attempts.ts';
@@ -39,9 +37,8 @@ import {
   explainDisablingUnauthenticatedAccess,
   isRunningWithoutToken,
 } from '../root-generation/unauthenticated-endpoints.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
 import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
 import { comparePlanWithServer, planMismatchError } from './root-token/compare-plan-with-server.ts';
 import {
@@ -51,17 +48,8 @@ import {
   withUnauthenticatedSession,
 } from './root-token/generate-without-login.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
-
-const rootTokenScript = v.strictObject({
-  'ceremony': v.literal('root-token'),
-  ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** The only actions that are performed with the root token. */
-  'plan': rootTokenPlanSchema,
-  /** Accepts a share that is not in the roster, after a typed confirmation that is recorded. */
-  'unlisted-share': v.optional(v.boolean(), false),
-});
-
-type RootTokenScript = v.InferOutput<typeof rootTokenScript>;
+import { readRootGenerationStatus } from '../../ceremony-protocol/operations/root-generation-status.ts';
+import { type RootTokenScript, ROOT_TOKEN_FORMAT } from '../../ceremony-protocol/scripts/root-token.ts';
 
 const PLAN_APPLIED_CHECK = 'plan-applied';
 
@@ -70,11 +58,7 @@ const PLAN_APPLIED_CHECK = 'plan-applied';
  * ceremony fails. The number of root tokens is the same afterwards.
  */
 export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
-  name: 'root-token',
-  schema: rootTokenScript,
-
-  faults: (script) => [...validateParticipants(script), ...validateRootTokenPlan(script.plan)],
-
+  ...ROOT_TOKEN_FORMAT,
   async preflight(script, run) {
     const statuses = await fetchClusterStatus(run);
     const generalFindings = [

@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, writePath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import {
   checkClockSkew,
@@ -12,10 +12,10 @@ import {
   checkSameVersion,
 } from '../preflight/common-checks.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON_CEREMONY_SCRIPT_FIELDS });

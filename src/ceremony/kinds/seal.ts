@@ -1,4 +1,3 @@
-import * as v from 'valibot';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
@@ -6,34 +5,21 @@ import { verifySharesRemotely } from '../remote/verify-shares.ts';
 import type { CeremonyKind, PreflightContext, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { runAuthenticatedChecks } from '../preflight/common-checks.ts';
 import { withLockReleaseOnError, releaseAndRecordLock, acquireLockStep } from '../cluster/ceremony-lock-steps.ts';
-import { withActivePeerSession } from '../cluster/active-node.ts';
+import { withActivePeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import { collectSharesLocally } from '../quorum/collect-shares-locally.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_CEREMONY_SCRIPT_FIELDS, validateParticipants } from '../engine/ceremony-script-schema.ts';
-import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
 import { assertAutoUnsealWorks } from './seal/check-auto-unseal-works.ts';
 import { countStandbysThatCannotBeSealed, logInToAllPeers, sealAllPeers } from './seal/seal-all.ts';
-
-const sealScript = v.strictObject({
-  'ceremony': v.literal('seal'),
-  ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** Seals without verifying that the cluster can be unsealed again, after a typed confirmation that is recorded. */
-  'without-quorum': v.optional(v.boolean(), false),
-});
-
-type SealScript = v.InferOutput<typeof sealScript>;
+import { type SealScript, SEAL_FORMAT } from '../../ceremony-protocol/scripts/seal.ts';
 
 const UNSEAL_QUORUM_CHECK = 'unseal-quorum';
 
 /** Seals every peer, after verifying that the cluster can be unsealed again. */
 export const sealCeremony: CeremonyKind<SealScript> = {
-  name: 'seal',
-  schema: sealScript,
-
-  faults: (script) => validateParticipants(script),
-
+  ...SEAL_FORMAT,
   async preflight(_script, run) {
     // Sealing must work in an emergency: unreachable or inconsistent peers do not block it, but other operations do.
     const statuses = await fetchClusterStatus(run);

@@ -1,16 +1,15 @@
-import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { chooseUnreachablePeerHint, checkClockSkew, checkSameVersion } from '../preflight/common-checks.ts';
-import { countShares } from '../roster/schema.ts';
-import {
-  COMMON_CEREMONY_SCRIPT_FIELDS,
-  ceremonyNamespaceSchema,
-  validateParticipants,
-} from '../engine/ceremony-script-schema.ts';
+import { countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { formatUninitialisedPeerHint, formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchPeerStatuses,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-peers.ts';
 import {
@@ -27,40 +26,14 @@ import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts'
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
-
-const unsealScript = v.strictObject({
-  'ceremony': v.literal('unseal'),
-  ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  /** Names of the peers to unseal. Default: all peers. */
-  'peers': v.optional(v.pipe(v.array(v.string()), v.minLength(1))),
-  /** Namespaces to unseal after the cluster, parents first. Default: those in quorate.yaml. */
-  'namespaces': v.optional(v.array(ceremonyNamespaceSchema)),
-  /** Accepts a share that is not in the roster, after a typed confirmation that is recorded. */
-  'unlisted-share': v.optional(v.boolean(), false),
-});
-
-type UnsealScript = v.InferOutput<typeof unsealScript>;
+import { type UnsealScript, UNSEAL_FORMAT } from '../../ceremony-protocol/scripts/unseal.ts';
 
 /**
  * Unseals every sealed peer. An unreachable or mismatched peer does not block the others: the ceremony reports the
  * remaining peers and stays incomplete (exit 3) until all are unsealed.
  */
 export const unsealCeremony: CeremonyKind<UnsealScript> = {
-  name: 'unseal',
-  schema: unsealScript,
-
-  faults(script) {
-    const problems = validateParticipants(script);
-    if (script.namespace === undefined) return problems;
-    for (const entry of ['peers', 'namespaces'] as const) {
-      if (script[entry] !== undefined)
-        problems.push(
-          `${entry} cannot be combined with namespace: a namespace is unsealed on the active node, and standbys follow`,
-        );
-    }
-    return problems;
-  },
-
+  ...UNSEAL_FORMAT,
   async preflight(script, { cluster, policy, signal }) {
     const statuses = await fetchPeerStatuses(selectPeers(script, cluster.peers), { signal });
     const unreachable = statuses.filter(({ state }) => state === 'unreachable');

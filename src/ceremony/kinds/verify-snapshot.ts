@@ -7,18 +7,18 @@ import { formatCount } from '../../core/text-layout.ts';
 import { failedCheck, type PreflightFinding, isFailedCheckOverridden, passedCheck } from '../preflight/findings.ts';
 import type { CeremonyKind, PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
 import { InMemoryShares } from '../quorum/in-memory-shares.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import {
   COMMON_CEREMONY_SCRIPT_FIELDS,
   scriptFilePathSchema,
   validateSnapshotScript,
-} from '../engine/ceremony-script-schema.ts';
+  SNAPSHOT_SCRIPT_FIELDS,
+} from '../../ceremony-protocol/scripts/common-fields.ts';
 import {
   chooseSnapshot,
   describeChosenSnapshot,
   recordChosenSnapshot,
   reloadChosenSnapshot,
-  SNAPSHOT_SCRIPT_FIELDS,
 } from '../snapshot/choose-snapshot.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';

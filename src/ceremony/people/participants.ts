@@ -1,6 +1,6 @@
-import { filterRecordLines, type RecordEvent } from '../record/events.ts';
-import type { Roster, RosterEntry } from '../roster/schema.ts';
-import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-schema.ts';
+import { filterRecordLines, type RecordEvent } from '../../record/events.ts';
+import type { Roster, RosterEntry } from '../../ceremony-protocol/roster/schema.ts';
+import type { BaseCeremonyScript, Custodian } from '../../ceremony-protocol/scripts/common-fields.ts';
 
 type ScriptParticipant = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 

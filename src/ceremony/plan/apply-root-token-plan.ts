@@ -4,7 +4,11 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { applyCeremonyScriptApiWrites, flattenMountConfig } from './apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff-against-server.ts';
-import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
+import {
+  type RootTokenPlanAction,
+  formatPlanActionTitle,
+  type RootTokenPlan,
+} from '../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 
 /**
  * Applies the plan's actions in order, and reads each result back where the server allows it. Skips actions that an

@@ -1,31 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import * as v from 'valibot';
 import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { mayContainSecret } from '../../core/secret-detection.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
-
-/** One reviewed write to the server's API. */
-export const apiWriteSchema = v.strictObject({
-  path: v.pipe(
-    v.string(),
-    v.maxLength(300),
-    v.regex(/^[A-Za-z0-9_.~@+-]+(\/[A-Za-z0-9_.~@+-]+)*$/, 'an API path without /v1/, such as sys/policies/acl/NAME'),
-    v.check(
-      (path) => !path.split('/').some((part) => part === '.' || part === '..'),
-      'a path without . or .. segments',
-    ),
-    // Check the text that will be recorded now: after the write it would be too late.
-    v.check((path) => !mayContainSecret(`POST ${path}`), 'this path appears to contain a share or a token'),
-  ),
-  data: v.optional(v.record(v.string(), v.unknown()), {}),
-});
-
-export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
+import type { ApiWrite } from '../../ceremony-protocol/scripts/api-write-schema.ts';
 
 /** The result of a comparison in which every returned field matches, but a written field is not returned. */
 const PARTLY_COMPARED = 'partly compared';

@@ -1,6 +1,10 @@
 import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
-import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
+import {
+  type RootTokenPlanAction,
+  formatPlanActionTitle,
+  type RootTokenPlan,
+} from '../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import { isUnmountedPathResponse } from '../../vault/responses/errors.ts';
 

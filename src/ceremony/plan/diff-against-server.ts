@@ -5,7 +5,11 @@ import { flattenMountConfig, readBackApiPath } from './apply-vault-api-writes.ts
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { summarisePemCertificates } from './summarise-certificates.ts';
 import { findMissingPlanPrerequisite } from './check-required-mounts.ts';
-import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
+import {
+  type RootTokenPlanAction,
+  formatPlanActionTitle,
+  type RootTokenPlan,
+} from '../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 const MAX_LINE_CHARS = 200;

@@ -1,10 +1,14 @@
 import type { CeremonyPolicy } from '../../config/config.ts';
-import { computeClockSkewMs, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import {
+  computeClockSkewMs,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from './findings.ts';
 import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/error-hints.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { PreflightContext } from '../engine/ceremony-kind.ts';
-import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../../ceremony-protocol/cluster/active-node.ts';
 import { checkCeremonyLock } from '../cluster/ceremony-lock.ts';
 import { checkNoPendingOperations } from '../rotation/find-pending-rekey-or-generate-root.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';

@@ -1,7 +1,7 @@
 import { type ErrorCode, type DocumentIssue, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { findRecordedChecks, type RecordLine, type RecordEventByName } from '../record/events.ts';
-import type { CeremonyRecorder } from '../record/recorder.ts';
+import { findRecordedChecks, type RecordLine, type RecordEventByName } from '../../record/events.ts';
+import type { CeremonyRecorder } from '../../record/recorder.ts';
 import { type Finding as CheckFinding, isErrorFinding } from '../../core/diagnostic-finding.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 

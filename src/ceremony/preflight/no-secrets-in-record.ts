@@ -1,9 +1,9 @@
 import { dirname, join, resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
-import { isAddressOrPathSafeToRecord } from '../record/events.ts';
+import { isAddressOrPathSafeToRecord } from '../../record/events.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
-import type { BaseCeremonyScript } from '../engine/ceremony-script-schema.ts';
+import type { BaseCeremonyScript } from '../../ceremony-protocol/scripts/common-fields.ts';
+import type { CeremonyCluster } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 /**
  * Rejects, before the ceremony starts, settings that the record would reject later: peer names, peer addresses and the

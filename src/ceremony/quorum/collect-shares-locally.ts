@@ -1,6 +1,6 @@
 import { promptForShare, type SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { countShares } from '../roster/schema.ts';
+import { countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**

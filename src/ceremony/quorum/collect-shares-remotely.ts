@@ -1,7 +1,10 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
-import { wasSharePossiblyAccepted, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
+import {
+  wasSharePossiblyAccepted,
+  type CustodianReceiptBody,
+} from '../../ceremony-protocol/messages/custodian-receipt.ts';
 import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
@@ -10,7 +13,7 @@ import {
   throwTooFewShares,
   createWrongSharesError,
 } from './share-collection-options.ts';
-import type { QuorumOperation } from './share-submission-types.ts';
+import type { QuorumOperation } from '../../ceremony-protocol/operations/share-submission-types.ts';
 import type { ShareSet } from './share-set.ts';
 
 /**

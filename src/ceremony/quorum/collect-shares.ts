@@ -6,8 +6,8 @@ import {
   type RejectedShareFingerprints,
   findRejectedShareFingerprints,
   createOutdatedRosterError,
-} from '../roster/validate-share.ts';
-import { countShares } from '../roster/schema.ts';
+} from '../../ceremony-protocol/roster/validate-share.ts';
+import { countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { collectSharesRemotely } from './collect-shares-remotely.ts';
 import {
   type ShareCollectionResult,
@@ -19,7 +19,10 @@ import {
 } from './share-collection-options.ts';
 import { listAcceptedShares } from './start-rekey-or-generate-root.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
-import type { QuorumOperation, ShareSubmissionProgress } from './share-submission-types.ts';
+import type {
+  QuorumOperation,
+  ShareSubmissionProgress,
+} from '../../ceremony-protocol/operations/share-submission-types.ts';
 import { withSharePrompts, hasOnlyOneKeyShare, type ShareSet } from './share-set.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
-import { encodeShareAsHex } from '../shares/share.ts';
+import { encodeShareAsHex } from '../../ceremony-protocol/shares/share.ts';
 import { collectSharesLocally } from './collect-shares-locally.ts';
 import { throwTooFewShares } from './share-collection-options.ts';
 import type { ShareSet } from './share-set.ts';

@@ -1,7 +1,10 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { SharePromptOptions } from '../shares/share-prompt.ts';
-import type { CustodianTask } from '../remote/action-requested-from-custodian.ts';
-import type { QuorumOperationResult, QuorumOperation } from './share-submission-types.ts';
+import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
+import type {
+  QuorumOperationResult,
+  QuorumOperation,
+} from '../../ceremony-protocol/operations/share-submission-types.ts';
 import type { ShareSet } from './share-set.ts';
 
 /** Options for collecting shares from local or remote custodians. */

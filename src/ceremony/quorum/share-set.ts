@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
-import type { Roster } from '../roster/schema.ts';
-import { countShares } from '../roster/schema.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
+import { countShares } from '../../ceremony-protocol/roster/schema.ts';
 
 /** The shares of one generation, for prompting and checking. */
 export interface ShareSet {

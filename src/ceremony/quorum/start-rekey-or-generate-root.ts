@@ -1,8 +1,8 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { RecordLine } from '../record/events.ts';
-import type { ShareRosterMatch } from '../roster/validate-share.ts';
+import type { RecordLine } from '../../record/events.ts';
+import type { ShareRosterMatch } from '../../ceremony-protocol/roster/validate-share.ts';
 
 /** The purpose of a key operation. A drill is a rotation that is then cancelled. */
 export type KeyOperationPurpose = 'rotation' | 'drill' | 'root-token';

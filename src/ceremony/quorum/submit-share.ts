@@ -1,6 +1,10 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareSubmissionResponse, QuorumOperation, ShareSubmissionProgress } from './share-submission-types.ts';
+import type {
+  ShareSubmissionResponse,
+  QuorumOperation,
+  ShareSubmissionProgress,
+} from '../../ceremony-protocol/operations/share-submission-types.ts';
 
 /**
  * Submits one share and records the outcome. After a lost response, resubmits it only if the operation's progress

@@ -3,14 +3,17 @@ import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { withPeerSession } from '../cluster/active-node.ts';
-import { findRecordedChecks, getCeremonyOpenedEvent, type RecordLine } from '../record/events.ts';
+import { withPeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
+import { findRecordedChecks, getCeremonyOpenedEvent, type RecordLine } from '../../record/events.ts';
 import type { EncryptedCustodianTokens } from './remote-custodians-interface.ts';
-import { renderUnwrappedCustodianToken } from './joining/unwrap-custodian-token.ts';
+import { renderUnwrappedCustodianToken } from '../../ceremony-protocol/tickets/unwrap-custodian-token.ts';
 import { findCustodianTokenRoleProblem } from './custodian-token-role-check.ts';
 import { loadCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
-import { CUSTODIAN_TOKEN_ROLE, CUSTODIAN_TOKEN_TTL_SECONDS } from './custodian-token-role.ts';
-import { toAsciiRoleName } from './custodian-tokens.ts';
+import {
+  CUSTODIAN_TOKEN_ROLE,
+  CUSTODIAN_TOKEN_TTL_SECONDS,
+} from '../../ceremony-protocol/tickets/custodian-token-role.ts';
+import { toAsciiRoleName } from '../../ceremony-protocol/tickets/custodian-token-policy-names.ts';
 
 /** Issues tickets from the fixed token role. Each is sent inside the invitations, encrypted to its custodian's key. */
 

@@ -7,7 +7,7 @@ import {
   isReceiptForEarlierInvitation,
   type AuthorisedReceiptSigner,
 } from './verify-custodian-receipt.ts';
-import type { CeremonyInvitation } from './invitation.ts';
+import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
 import { createCeremonyInvitation, recordTokensIssuedAfterInvitation } from './create-invitation.ts';
 import {
   saveReceiptReceivedAfterStep,
@@ -20,9 +20,12 @@ import {
   parseCustodianReceipt,
   type CustodianReceiptBody,
   hashEncodedCustodianReceipt,
-} from './custodian-receipt.ts';
-import type { CustodianTask } from './action-requested-from-custodian.ts';
-import { isRequestToJoinShareQueue, ShareSubmissionQueue } from './share-submission-queue.ts';
+} from '../../ceremony-protocol/messages/custodian-receipt.ts';
+import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
+import {
+  isRequestToJoinShareQueue,
+  ShareSubmissionQueue,
+} from '../../ceremony-protocol/messages/share-submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** The delay before a receipt is reported missing. A receipt arrives later than its share. */

@@ -4,23 +4,27 @@ import { rethrowUnexpected, isQuorateError, QuorateError, rethrowUnlessQuorateEr
 import { readTextFile } from '../../core/files/files.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { requireClusterLeader } from '../cluster/active-node.ts';
-import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { requireClusterLeader } from '../../ceremony-protocol/cluster/active-node.ts';
+import { type PeerStatus, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import {
   findRecordedChecks,
   type RecordLineByEventName,
   filterRecordLines,
   getCeremonyOpenedEvent,
-} from '../record/events.ts';
-import { findAdministrator } from '../record/participants.ts';
-import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
+} from '../../record/events.ts';
+import { findAdministrator } from '../../record/participants.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import { type SentCeremonyInvitation, listSentCeremonyInvitations, INVITATION_CHECK_CODE } from './sent-invitations.ts';
-import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
+import {
+  type CeremonyInvitation,
+  hashCeremonyInvitation,
+  normaliseCeremonyInvitation,
+} from '../../ceremony-protocol/messages/invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
-import { getRequestedKeyOperationKind, type CustodianTask } from './action-requested-from-custodian.ts';
+import { getRequestedKeyOperationKind, type CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 

@@ -4,10 +4,14 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { sha256 } from '../record/line-format.ts';
-import { toSignatureFileBaseName } from '../record/participants.ts';
+import { sha256 } from '../../record/line-format.ts';
+import { toSignatureFileBaseName } from '../../record/participants.ts';
 import { countRejectedShareSets } from './create-invitation.ts';
-import { isExpectedOldShareRejection, type CustodianReceipt, type CustodianReceiptBody } from './custodian-receipt.ts';
+import {
+  isExpectedOldShareRejection,
+  type CustodianReceipt,
+  type CustodianReceiptBody,
+} from '../../ceremony-protocol/messages/custodian-receipt.ts';
 
 /** Relative to the ceremony's folder. */
 const RECEIPTS_FOLDER = 'receipts';

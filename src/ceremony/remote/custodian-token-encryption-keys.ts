@@ -8,8 +8,8 @@ import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { loadPgpKeys } from '../shares/pgp-keys.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { CEREMONY_SCRIPT_FILE } from '../record/folder.ts';
-import { type Custodian, custodianSchema } from '../engine/ceremony-script-schema.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../record/folder.ts';
+import { type Custodian, custodianSchema } from '../../ceremony-protocol/scripts/common-fields.ts';
 import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 
 /** Finds the OpenPGP public keys to which tickets are encrypted. The roster has only their fingerprints. */

@@ -4,13 +4,13 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
 import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import {
   REMOTE_CEREMONY_POLICY,
   CUSTODIAN_TOKEN_ROLE,
   buildCustodianTokenRoleAndPolicyRequests,
-} from './custodian-token-role.ts';
+} from '../../ceremony-protocol/tickets/custodian-token-role.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 export const CUSTODIAN_TOKEN_SETUP_HINT =
   'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator. To use a root token ceremony instead, create its script with ' +

@@ -1,21 +1,22 @@
-import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { isQuorateError, rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { writeExpectedConfigChanges } from '../../vault/setup/expected-config-changes.ts';
-import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
-import type { CeremonyInvitation } from './invitation.ts';
-import { getRequestedKeyOperationKind } from './action-requested-from-custodian.ts';
+import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import { getRequestedKeyOperationKind } from '../../ceremony-protocol/messages/custodian-task.ts';
 import {
   buildRevokedTokensMarkerPolicyName,
   buildCustodianTokenNamePrefix,
   buildCustodianTokenPolicyName,
   findUnrevokedPolicyGeneration,
   hasAclPolicy,
-} from './custodian-token-policy-names.ts';
+  buildCustodianTokenRoleName,
+  toAsciiRoleName,
+} from '../../ceremony-protocol/tickets/custodian-token-policy-names.ts';
 import { isLegacyKeyShareEndpoint } from '../../vault/cluster/server-product.ts';
+import type { WrappedCustodianToken } from '../../ceremony-protocol/tickets/unwrap-custodian-token.ts';
 
 /**
  * Manually issued tickets: one token per custodian and ceremony, which can only read one operation's status and submit
@@ -36,16 +37,6 @@ interface TicketOptions {
   /** The ticket's TTL in seconds. `wrapTtl` is that of its wrapping token. */
   readonly ttl: number;
   readonly wrapTtl: number;
-}
-
-/** A response-wrapped ticket, which the custodian's machine unwraps once. */
-export interface WrappedCustodianToken {
-  readonly ceremony: string;
-  readonly holder: string;
-  /** The single-use wrapping token. */
-  readonly wrapped: string;
-  /** The creation path of a genuine wrapping token. A substituted one has a different path. */
-  readonly path: string;
 }
 
 /** The session that writes the tickets' policy and roles. */
@@ -71,21 +62,6 @@ const MAX_TICKET_USES = 200;
 
 const TICKET_POLICY_HINT =
   'Run quorate custodian ticket with a token that has the ceremony-tickets policy (see docs/remote-custodians.md). Pass --login token to use VAULT_TOKEN instead of the auth method in quorate.yaml.';
-
-export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
-  `${buildCustodianTokenNamePrefix(ceremony)}-${toAsciiRoleName(holder)}`;
-
-/**
- * Converts a holder's name for use in a token role name, which must be ASCII (OpenBao 2.7.2: 404 `unsupported path`
- * otherwise). If characters are lost, a hash keeps the names distinct.
- */
-export function toAsciiRoleName(holder: string): string {
-  const name = slugifyPersonName(holder);
-  const asciiName = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
-  if (asciiName === name) return name;
-  const hash = createHash('sha256').update(name).digest('hex').slice(0, 16);
-  return asciiName === '' ? hash : `${asciiName}-${hash}`;
-}
 
 /**
  * Renders the tickets' policy for an invitation. Without an invitation, the policy grants nothing.

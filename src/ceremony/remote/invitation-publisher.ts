@@ -2,17 +2,24 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { Roster } from '../roster/schema.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
-import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
+import {
+  type CeremonyInvitation,
+  hashCeremonyInvitation,
+  renderCeremonyInvitation,
+} from '../../ceremony-protocol/messages/invitation.ts';
 import {
   buildCeremonyEndAcknowledgement,
   isCeremonyEndAcknowledgement,
   CeremonyKvMailbox,
-} from './messages-via-vault-kv.ts';
-import type { CeremonySessionSigningKey } from './session-signing-key.ts';
-import { writeExchangeFolderFile } from './shared-message-folder.ts';
-import { renderCeremonyStatusMessage, buildCeremonyStatusFileName } from './ceremony-status-message.ts';
+} from '../../ceremony-protocol/messages/messages-via-vault-kv.ts';
+import type { CeremonySessionSigningKey } from '../../ceremony-protocol/messages/session-signing-key.ts';
+import { writeExchangeFolderFile } from '../../ceremony-protocol/messages/shared-message-folder.ts';
+import {
+  renderCeremonyStatusMessage,
+  buildCeremonyStatusFileName,
+} from '../../ceremony-protocol/messages/ceremony-status-message.ts';
 
 /** A running `join` polls the mailbox every second. */
 const MIN_END_ACK_WAIT_MS = 2500;

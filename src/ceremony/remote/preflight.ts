@@ -4,12 +4,15 @@ import type { Peer } from '../../vault/cluster/peer.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import type { CeremonyKind, PreflightContext } from '../engine/ceremony-kind.ts';
-import { withPeerSession } from '../cluster/active-node.ts';
-import { listCeremonyScriptCustodians } from '../engine/load-ceremony-script.ts';
+import { withPeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import type { ParticipantInteraction } from '../people/participant-prompts.ts';
 import { checkNewCustodiansHaveSshKeys, checkEnoughCustodiansHaveSshKeys } from '../rotation/preflight.ts';
-import type { BaseCeremonyScript, Custodian } from '../engine/ceremony-script-schema.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import {
+  type BaseCeremonyScript,
+  type Custodian,
+  listCeremonyScriptCustodians,
+} from '../../ceremony-protocol/scripts/common-fields.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { findCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
 import {
   CUSTODIAN_TOKEN_SETUP_HINT,

@@ -1,7 +1,7 @@
-import type { CeremonyInvitation } from './invitation.ts';
-import type { CustodianReceipt } from './custodian-receipt.ts';
-import type { CeremonySessionSigningKey } from './session-signing-key.ts';
-import type { CeremonyStatusMessage } from './ceremony-status-message.ts';
+import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import type { CustodianReceipt } from '../../ceremony-protocol/messages/custodian-receipt.ts';
+import type { CeremonySessionSigningKey } from '../../ceremony-protocol/messages/session-signing-key.ts';
+import type { CeremonyStatusMessage } from '../../ceremony-protocol/messages/ceremony-status-message.ts';
 
 /** The tickets in the invitations, each encrypted to its holder. */
 export interface EncryptedCustodianTokens {

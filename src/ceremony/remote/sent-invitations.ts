@@ -1,4 +1,4 @@
-import type { RecordLine } from '../record/events.ts';
+import type { RecordLine } from '../../record/events.ts';
 
 /** The code of the `check` event that records a sent invitation. */
 export const INVITATION_CHECK_CODE = 'invitation';

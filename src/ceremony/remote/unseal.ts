@@ -8,7 +8,7 @@ import {
   isRemovedFromRaft,
   type PeerStatus,
   fetchPeerStatuses,
-} from '../cluster/peer-status.ts';
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import {
   resetUnsealProgress,
   type UnsealFailure,
@@ -21,7 +21,10 @@ import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
 import { loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
-import { wasSharePossiblyAccepted, type CustodianReceiptBody } from './custodian-receipt.ts';
+import {
+  wasSharePossiblyAccepted,
+  type CustodianReceiptBody,
+} from '../../ceremony-protocol/messages/custodian-receipt.ts';
 
 const POLL_INTERVAL_MS = 500;
 

@@ -1,9 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { sha256 } from '../record/line-format.ts';
+import { sha256 } from '../../record/line-format.ts';
 import { listSentCeremonyInvitations } from './sent-invitations.ts';
-import { type CeremonyInvitation, hashCeremonyScriptInInvitation } from './invitation.ts';
-import type { CustodianReceipt, CustodianReceiptBody } from './custodian-receipt.ts';
+import {
+  type CeremonyInvitation,
+  hashCeremonyScriptInInvitation,
+} from '../../ceremony-protocol/messages/invitation.ts';
+import type { CustodianReceipt, CustodianReceiptBody } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 
 /** A custodian whose receipts are accepted, and their share's details if known. */
 export interface AuthorisedReceiptSigner {

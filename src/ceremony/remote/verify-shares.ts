@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { sha256 } from '../record/line-format.ts';
+import { sha256 } from '../../record/line-format.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
-import type { CustodianReceiptBody } from './custodian-receipt.ts';
+import type { CustodianReceiptBody } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 
 /**
  * Checks that send no share to a server: each share is checked on its holder's machine, and the receipt has the result.

@@ -6,20 +6,18 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../vault/responses/parse.ts';
-import { type ActiveNodeSession, withActiveNodeChangeDetection, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import {
+  type ActiveNodeSession,
+  withActiveNodeChangeDetection,
+  FAILOVER_ERROR_CODES,
+} from '../../ceremony-protocol/cluster/active-node.ts';
 import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
-import { recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
+import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
-import { RekeyOrGenerateRootClient } from '../quorum/rekey-and-generate-root-client.ts';
+import { RekeyOrGenerateRootClient } from '../../ceremony-protocol/operations/rekey-and-generate-root-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { wasKeyOperationStartedByCeremony } from '../quorum/start-rekey-or-generate-root.ts';
-import {
-  type RootGenerationStatus,
-  cancelRootGeneration,
-  createRootGenerationConflictError,
-  readRootGenerationStatus,
-  startRootGeneration,
-} from './attempt.ts';
+import { cancelRootGeneration, createRootGenerationConflictError, startRootGeneration } from './attempt.ts';
 import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './revoke.ts';
 import { confirmCancelOperation } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
 import { decodeRootToken, generateOtp } from './otp.ts';
@@ -30,6 +28,10 @@ import {
   recordRootTokensAccountedFor,
 } from './root-token-inventory.ts';
 import { isRunningWithoutToken } from './unauthenticated-endpoints.ts';
+import {
+  type RootGenerationStatus,
+  readRootGenerationStatus,
+} from '../../ceremony-protocol/operations/root-generation-status.ts';
 
 /** A cluster whose leader changes more often than this is too unstable for a ceremony. */
 const MAX_RESTARTS = 5;

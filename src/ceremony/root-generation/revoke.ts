@@ -4,7 +4,7 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
-import { withActivePeerSession } from '../cluster/active-node.ts';
+import { withActivePeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import { revokeTokenAndVerify } from '../kinds/init/verify-break-glass-access.ts';
 import {
   getPreexistingRootTokenAccessors,

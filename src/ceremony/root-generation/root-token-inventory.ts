@@ -4,7 +4,7 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
-import { findRecordedChecks, type RecordLine } from '../record/events.ts';
+import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
 
 /** Non-secret details of a root token. */
 export interface RootTokenInfo {

@@ -1,6 +1,6 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import type { RecordLine } from '../record/events.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
+import type { RecordLine } from '../../record/events.ts';
 import { getStartedKeyOperationNonce } from '../quorum/start-rekey-or-generate-root.ts';
 
 /** An attempt of this ceremony that its peer has not confirmed as ended. */

@@ -3,7 +3,7 @@ import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 
 /** Code of the preflight check that makes a root-token ceremony run unauthenticated. */
 export const UNAUTHENTICATED_CHECK_CODE = 'without-login';

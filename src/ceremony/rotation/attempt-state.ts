@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ActiveNodeSession } from '../cluster/active-node.ts';
-import { findRecordedChecks, type RecordLine } from '../record/events.ts';
-import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
+import type { ActiveNodeSession } from '../../ceremony-protocol/cluster/active-node.ts';
+import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
+import { VALID_SHARE_SET_CHECK } from '../../record/issued-shares.ts';
 import { getStartedKeyOperationNonce } from '../quorum/start-rekey-or-generate-root.ts';
 
 /**

@@ -1,16 +1,16 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import { wasSharePossiblyAccepted } from '../remote/custodian-receipt.ts';
+import { wasSharePossiblyAccepted } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 import { loadCustodianReceiptsForRotation } from '../remote/custodian-receipt-store.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../../ceremony-protocol/cluster/active-node.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
 import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
 import { collectCurrentShares } from './collect-shares.ts';
 import { type ActiveNodeSessionRunner, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
-import { RotationOperation } from './rotation-api.ts';
+import { RotationOperation } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './wait-for-auto-unseal.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
 import {

@@ -1,9 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { RecordLine } from '../record/events.ts';
-import { fetchRekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
-import { formatCancelCommand, cancelKeyOperation } from '../quorum/rekey-and-generate-root-client.ts';
+import type { RecordLine } from '../../record/events.ts';
+import { fetchRekeyOrGenerateRootStatus } from '../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
+import {
+  formatCancelCommand,
+  cancelKeyOperation,
+} from '../../ceremony-protocol/operations/rekey-and-generate-root-client.ts';
 import { wasKeyOperationStartedByCeremony } from '../quorum/start-rekey-or-generate-root.ts';
 import {
   type PendingKeyOperationSearchResult,

@@ -1,13 +1,13 @@
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ActiveNodeSession } from '../cluster/active-node.ts';
+import type { ActiveNodeSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
 import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/share-collection-options.ts';
-import { RekeyOrGenerateRootClient } from '../quorum/rekey-and-generate-root-client.ts';
+import { RekeyOrGenerateRootClient } from '../../ceremony-protocol/operations/rekey-and-generate-root-client.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { KeyOperationPurpose } from '../quorum/start-rekey-or-generate-root.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt-state.ts';
-import type { RotationOperation, KeyRotationKind } from './rotation-api.ts';
+import type { RotationOperation, KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 
 /** A rotation that this ceremony started, either as a real rotation or as a drill. */
 export interface StartedRotation {

@@ -4,12 +4,16 @@ import { apiCall, endpointPath, readPath } from '../../vault/api/node-vault-comm
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { isNoActiveNodeResponse, toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { tryFetchSealStatus, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { parseRekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
-import { formatCancelCommand } from '../quorum/rekey-and-generate-root-client.ts';
+import { parseRekeyOrGenerateRootStatus } from '../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
+import { formatCancelCommand } from '../../ceremony-protocol/operations/rekey-and-generate-root-client.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-import { getMsSinceBecameActiveNode, MIN_LEADER_TENURE_MS, withPeerSession } from '../cluster/active-node.ts';
+import {
+  getMsSinceBecameActiveNode,
+  MIN_LEADER_TENURE_MS,
+  withPeerSession,
+} from '../../ceremony-protocol/cluster/active-node.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 export const OPERATION_STATUS_TIMEOUT_MS = 5000;

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ActiveNodeSession } from '../cluster/active-node.ts';
+import type { ActiveNodeSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import { type OldOrNewSharesVerdict, recordNoValidShares, hasSameLeaderSinceLastShare } from './attempt-state.ts';
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
+import { withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
 import { collectShareDecryptionProofs } from '../shares/confirm-share-decryption.ts';
-import { slugifyPersonName } from '../engine/ceremony-script-schema.ts';
+import { slugifyPersonName } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import { collectCurrentShares } from './collect-shares.ts';
-import { RotationOperation } from './rotation-api.ts';
+import { RotationOperation } from '../../ceremony-protocol/operations/rotation-api.ts';
 import {
   listCustodianPgpKeys,
   requireRotationAttempt,

@@ -1,7 +1,7 @@
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 
 const CODE = 'namespace-rotation';
 

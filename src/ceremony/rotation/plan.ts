@@ -6,22 +6,15 @@ import {
   type RecordedShareDecryption,
   readRecordedShareDecryptions,
 } from '../shares/confirm-share-decryption.ts';
-import { createRosterForNewShares } from '../roster/roster.ts';
-import type { Roster } from '../roster/schema.ts';
-import {
-  COMMON_CEREMONY_SCRIPT_FIELDS,
-  type Custodian,
-  custodianSchema,
-  scriptFilePathSchema,
-  singleLineTextSchema,
-  validateParticipants,
-  validateShareCounts,
-} from '../engine/ceremony-script-schema.ts';
+import { createRosterForNewShares } from '../../ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
+import type { Custodian } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
-import type { KeyRotationKind } from './rotation-api.ts';
+import type { KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
+import type { RotationScript } from '../../ceremony-protocol/scripts/rotation.ts';
 
 /** The parameters of a rotation, from its script. */
 export interface RotationPlan {
@@ -87,43 +80,6 @@ export function getNewShareSet(
   plan: RotationPlan,
 ): ShareSet {
   return { name: 'the new shares', isNew: true, roster: buildRotatedRoster(run, plan) };
-}
-
-import * as v from 'valibot';
-
-const size = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
-
-/** Script fields common to root key and recovery key rotations. */
-export const ROTATION_SCRIPT_FIELDS = {
-  ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  shares: size,
-  threshold: size,
-  /** The custodians of the new shares. The current custodians are in the roster. */
-  custodians: v.pipe(v.array(custodianSchema), v.minLength(1)),
-  /** The folder for the snapshot taken before the final request, and statements on its retention and destruction. */
-  snapshot: v.optional(
-    v.strictObject({
-      folder: v.optional(scriptFilePathSchema),
-      kept: singleLineTextSchema,
-      destroyed: singleLineTextSchema,
-    }),
-  ),
-} as const;
-
-export type RotationScript = v.InferOutput<v.ObjectSchema<typeof ROTATION_SCRIPT_FIELDS, undefined>> & {
-  readonly ceremony: string;
-  readonly cold?: string | undefined;
-};
-
-export function validateRotationScript(script: RotationScript): readonly string[] {
-  const { custodians } = script;
-  const problems = [...validateParticipants(script, custodians), ...validateShareCounts(script)];
-  for (const { name, pgp } of custodians) if (pgp === undefined) problems.push(`${name} has no OpenPGP key`);
-  if (script.namespace !== undefined && script.cold !== undefined)
-    problems.push(
-      'the `cold` setting (the peer to restart) cannot be combined with `namespace`: new namespace shares are tested by sealing and unsealing the namespace',
-    );
-  return problems;
 }
 
 export function createRotationPlan(

@@ -1,8 +1,8 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import type { RecordLine } from '../record/events.ts';
+import { withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
+import type { RecordLine } from '../../record/events.ts';
 import type { FileTransferDigest, PeerSession } from '../../vault/cluster/peer.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';

@@ -11,20 +11,25 @@ import {
   checkSameVersion,
   checkThresholdPolicy,
 } from '../preflight/common-checks.ts';
-import { countShares } from '../roster/schema.ts';
+import { countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
-import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
+import {
+  describePeerState,
+  isRemovedFromRaft,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
+import { RotationOperation, type KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { RekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
+import type { RekeyOrGenerateRootStatus } from '../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
 import { checkSealCanEncrypt } from './check-seal-can-encrypt.ts';
 import { checkRaftVoters } from './raft-voters.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import { computeMissingCapabilities } from '../../vault/auth/capabilities.ts';
-import type { Custodian } from '../engine/ceremony-script-schema.ts';
-import type { RotationScript } from './plan.ts';
+import type { Custodian } from '../../ceremony-protocol/scripts/common-fields.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
+import type { RotationScript } from '../../ceremony-protocol/scripts/rotation.ts';
 
 /** Returns the rotation that fits the cluster's shares: root key with a Shamir seal, recovery key with auto-unseal. */
 export function detectKeyRotationKind(statuses: readonly PeerStatus[]): KeyRotationKind {

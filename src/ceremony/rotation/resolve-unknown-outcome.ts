@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import { VALID_SHARE_SET_CHECK } from '../record/issued-shares.ts';
+import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../../ceremony-protocol/cluster/active-node.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
+import { VALID_SHARE_SET_CHECK } from '../../record/issued-shares.ts';
 import { getCurrentRotationAttempt, type OldOrNewSharesVerdict, recordNoValidShares } from './attempt-state.ts';
 import { findValidShareSet, type ActiveNodeSessionRunner, createNoValidSharesError } from './find-valid-shares.ts';
-import { RotationOperation } from './rotation-api.ts';
+import { RotationOperation } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { areEnoughPeersUnsealed, tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';

@@ -1,19 +1,19 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import { saveRosterInRecordFolder } from '../roster/save.ts';
-import { type Roster, countShares } from '../roster/schema.ts';
+import { withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
+import { saveRosterInRecordFolder } from '../engine/save-roster.ts';
+import { type Roster, countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { unsealPeersWithNewShares } from './verify-by-restart.ts';
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
-import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
+import { RotationOperation, type KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { buildRotatedRoster, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import { RETIRE_OLD_SHARES_STEP } from '../remote/custodian-receipt.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 

@@ -5,7 +5,7 @@ import {
   acquireAndRecordLock,
   releaseLockStep,
 } from '../cluster/ceremony-lock-steps.ts';
-import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { createRestartTestStep, createTestNewSharesStep, unsealPeersWithNewShares } from './verify-by-restart.ts';
 import { createNamespaceUnsealCheckStep } from './verify-by-unsealing-namespace.ts';

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { loadCustodianReceiptsForRotation } from '../remote/custodian-receipt-store.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../../ceremony-protocol/cluster/active-node.ts';
 import { storeNonceInCeremonyLock } from '../cluster/ceremony-lock-steps.ts';
 import {
   type RotationAttempt,
@@ -10,12 +10,16 @@ import {
   hasSameLeaderSinceLastShare,
   wasLastShareEnteredLocally,
 } from './attempt-state.ts';
-import { RotationOperation, type KeyRotationKind, type RotationRequest } from './rotation-api.ts';
-import type { RekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
+import {
+  RotationOperation,
+  type KeyRotationKind,
+  type RotationRequest,
+} from '../../ceremony-protocol/operations/rotation-api.ts';
+import type { RekeyOrGenerateRootStatus } from '../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
 import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/start-rekey-or-generate-root.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import type { StartedRotation } from './collect-shares.ts';
-import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
+import { recordResponseAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 
 const MAX_ATTEMPTS = 4;
 const LEADER_CHANGE_DELAY_MS = 2000;

@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
-import type { KeyRotationKind } from './rotation-api.ts';
+import type { KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { withStartedRotation } from './start-and-cancel-rotation.ts';

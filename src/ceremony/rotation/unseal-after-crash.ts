@@ -1,7 +1,12 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { promptUntilManualStepVerified } from '../cluster/manual-restart.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { prefixWithPeerName, type SealedPeer } from '../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import type { ShareSet } from '../quorum/share-set.ts';

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { tryFetchSealStatus, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
@@ -11,7 +11,7 @@ import { createNoValidSharesError } from './find-valid-shares.ts';
 import { getNewShareSet, type RotationPlan } from './plan.ts';
 import { tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';
 import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
-import { findRecordedChecks } from '../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import { performManualStep } from '../engine/manual-steps.ts';
 
 const RESTART_TIMEOUT_MS = 60_000;

@@ -1,10 +1,10 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import { isPeerUnsealed, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { requestNewShares, fetchNewSharesFromRekeyBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
-import { RotationOperation } from './rotation-api.ts';
+import { RotationOperation } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { recordValidShareSet } from './resolve-unknown-outcome.ts';
 import { ensureRecentSnapshot, takeCeremonySnapshot } from './pre-rotation-snapshot.ts';

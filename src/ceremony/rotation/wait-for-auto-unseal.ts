@@ -2,7 +2,12 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requestPeerRestart } from '../cluster/manual-restart.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatus } from '../cluster/peer-status.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchPeerStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { formatRestoreHint } from './find-valid-shares.ts';
 import { areEnoughPeersUnsealed, unsealAfterCrash } from './unseal-after-crash.ts';
 import { pollUntil } from '../../core/retry.ts';

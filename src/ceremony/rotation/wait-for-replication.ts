@@ -1,7 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 

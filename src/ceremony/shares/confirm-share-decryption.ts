@@ -3,9 +3,9 @@ import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import { collectRemoteDecryptionProofs, type ShareAwaitingDecryptionTest } from '../remote/verify-shares.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
-import type { RosterEntry } from '../roster/schema.ts';
-import type { Custodian } from '../engine/ceremony-script-schema.ts';
+import type { RecordLineByEventName, RecordLine } from '../../record/events.ts';
+import type { RosterEntry } from '../../ceremony-protocol/roster/schema.ts';
+import type { Custodian } from '../../ceremony-protocol/scripts/common-fields.ts';
 
 /** The recorded proof that a custodian decrypted their share. */
 export type RecordedShareDecryption = RecordLineByEventName<'share.proved'>;

@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { ignoreMissingFile, readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { filterRecordLines } from '../record/events.ts';
-import { sha256 } from '../record/line-format.ts';
+import { filterRecordLines } from '../../record/events.ts';
+import { sha256 } from '../../record/line-format.ts';
 
 /**
  * Decodes an encrypted share or token from the server. An OpenPGP message starts with a packet of tag 1 (RFC 9580,

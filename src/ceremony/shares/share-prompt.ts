@@ -6,8 +6,8 @@ import {
   type ShareRosterMatch,
   type RejectedShareFingerprints,
   assertShareNotRejected,
-} from '../roster/validate-share.ts';
-import { parseShare, type Share } from './share.ts';
+} from '../../ceremony-protocol/roster/validate-share.ts';
+import { parseShare, type Share } from '../../ceremony-protocol/shares/share.ts';
 
 export interface SharePromptOptions {
   /**

@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
-import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
-import type { PeerStatus } from '../cluster/peer-status.ts';
+import type { PeerStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import type { SnapshotFile } from './load.ts';
+import type { CeremonyCluster } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 /*
  * A restored copy has the original's cluster id, tokens and leases. While both run, each revokes the other's database

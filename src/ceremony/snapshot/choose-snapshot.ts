@@ -3,21 +3,13 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import { loadRoster } from '../roster/roster.ts';
-import type { Roster } from '../roster/schema.ts';
-import { scriptFilePathSchema } from '../engine/ceremony-script-schema.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { loadRoster } from '../../ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
+import { SNAPSHOT_SCRIPT_FIELDS } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { findSnapshotRoster } from './find-custodian-roster.ts';
 import { formatThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
-
-/** Script fields that identify a snapshot and its shares. */
-export const SNAPSHOT_SCRIPT_FIELDS = {
-  file: scriptFilePathSchema,
-  /** Set `generation` or `roster` if the snapshot has no manifest and several generations match. */
-  generation: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
-  roster: v.optional(scriptFilePathSchema),
-} as const;
 
 type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_SCRIPT_FIELDS, undefined>>;
 type SnapshotContext = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;

@@ -2,8 +2,8 @@ import { QuorateError } from '../../core/errors.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { findRecordedChecks } from '../record/events.ts';
-import type { Roster } from '../roster/schema.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 
 const SNAPSHOT_DECRYPTED_CHECK = 'snapshot-opens';
 

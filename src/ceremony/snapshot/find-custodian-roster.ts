@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type Roster, countShares } from '../roster/schema.ts';
+import { type Roster, countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { formatThresholdAndShareCount, hasSameThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 
 /* Finds out which generation of shares belongs to a snapshot. A rotation replaces the shares, but not in old snapshots. */

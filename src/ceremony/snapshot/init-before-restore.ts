@@ -3,7 +3,7 @@ import type { Secret } from '../../core/secret.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { INIT_TIMEOUT_MS } from '../kinds/init/initialise.ts';
-import { requireActivePeer } from '../cluster/active-node.ts';
+import { requireActivePeer } from '../../ceremony-protocol/cluster/active-node.ts';
 import type { ThresholdAndShareCount } from './inspect.ts';
 
 /**

@@ -2,10 +2,10 @@ import * as v from 'valibot';
 import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { ignoreMissingFile, readTextFile } from '../../core/files/files.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
-import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
-import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../roster/schema.ts';
+import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../../ceremony-protocol/roster/schema.ts';
 import { rosterMatchesSnapshot } from './find-custodian-roster.ts';
 import type { SnapshotMetadata } from './inspect.ts';
+import type { CeremonyCluster } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 /** Appended to a snapshot's file name to form its manifest's name. */
 export const MANIFEST_SUFFIX = '.manifest.yaml';

@@ -8,11 +8,14 @@ import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts'
 import { requireSuccessStatus } from '../../vault/cluster/peer-session.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { parseShareResponse, parseRekeyOrGenerateRootStatus } from '../quorum/rekey-and-generate-root-responses.ts';
+import {
+  parseShareResponse,
+  parseRekeyOrGenerateRootStatus,
+} from '../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
 import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
-import { encodeShareAsHex } from '../shares/share.ts';
+import { encodeShareAsHex } from '../../ceremony-protocol/shares/share.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
 import { waitForSnapshotApplied } from './wait-for-restore.ts';
 import type { SnapshotFile } from './load.ts';

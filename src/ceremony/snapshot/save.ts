@@ -8,8 +8,12 @@ import { createFileAtomically, syncFolder } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { retry } from '../../core/retry.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { requireActivePeer, FAILOVER_ERROR_CODES, withPeerSession } from '../cluster/active-node.ts';
-import { getLastShareVerificationTime } from '../roster/roster.ts';
+import {
+  requireActivePeer,
+  FAILOVER_ERROR_CODES,
+  withPeerSession,
+} from '../../ceremony-protocol/cluster/active-node.ts';
+import { getLastShareVerificationTime } from '../../ceremony-protocol/roster/roster.ts';
 import { downloadSnapshot } from './download.ts';
 import { inspectSnapshot } from './inspect.ts';
 import {

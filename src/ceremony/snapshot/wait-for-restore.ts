@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { tryFetchSealStatus } from '../cluster/peer-status.ts';
+import { tryFetchSealStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import type { TemporaryInitKeys } from './init-before-restore.ts';
 
 const STATUS_TIMEOUT_MS = 5000;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { PastCeremony } from '../engine/ceremony-history.ts';
-import { RECORD_FILE } from '../record/folder.ts';
-import { readRecord } from '../record/read.ts';
+import { RECORD_FILE } from '../../record/folder.ts';
+import { readRecord } from '../../record/read.ts';
 
 /**
  * Refines the state of an unfinished unseal. It holds no lock, so a new `quorate unseal` can replace a resume. It is

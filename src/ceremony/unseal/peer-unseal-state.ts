@@ -3,8 +3,12 @@ import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import { recordInputTimeout } from '../engine/input-timeout.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { formatShareProgress } from '../quorum/share-collection-options.ts';
-import type { ShareRosterMatch, RejectedShareFingerprints } from '../roster/validate-share.ts';
-import { PeerUnsealOperation, type UnsealProgress, type UnsealRequestOptions } from './unseal-operation.ts';
+import type { ShareRosterMatch, RejectedShareFingerprints } from '../../ceremony-protocol/roster/validate-share.ts';
+import {
+  PeerUnsealOperation,
+  type UnsealProgress,
+  type UnsealRequestOptions,
+} from '../../ceremony-protocol/operations/unseal-operation.ts';
 import type { SharePromptOptions, SubmittedShare } from '../shares/share-prompt.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 

@@ -1,14 +1,14 @@
-import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { requireRaftLeader } from '../cluster/active-node.ts';
+import { createActiveNodeClientForNamespace } from '../../ceremony-protocol/cluster/active-node.ts';
 import {
   describePeerState,
   isPeerUnsealed,
   isRemovedFromRaft,
   type PeerStatus,
   fetchClusterStatus,
-} from '../cluster/peer-status.ts';
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import type { UnsealFailure, SealedPeer } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
@@ -85,20 +85,4 @@ export async function waitForNamespaceStandbys(
     );
   }
   return pending.map((status) => ({ peer: status.peer.name, why: describePeerState(status) }));
-}
-
-/** Returns a `Peer` for the namespace that sends seal status and unseal requests to the current active node. */
-export function createActiveNodeClientForNamespace(
-  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
-  namespace: string,
-): Peer {
-  const [first] = run.cluster.peers;
-  if (first === undefined) throw new QuorateError('bug', 'the cluster has no peers');
-  return {
-    ...first,
-    name: namespace,
-    sealStatus: async (options) => (await requireRaftLeader(run)).sealStatus(options),
-    unseal: async (share, options) => (await requireRaftLeader(run)).unseal(share, options),
-    resetUnseal: async (options) => (await requireRaftLeader(run)).resetUnseal(options),
-  };
 }

@@ -1,7 +1,7 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { submitShare } from '../quorum/submit-share.ts';
-import type { ShareSubmissionResponse } from '../quorum/share-submission-types.ts';
+import type { ShareSubmissionResponse } from '../../ceremony-protocol/operations/share-submission-types.ts';
 import { prefixWithPeerName, type PeerUnsealState } from './peer-unseal-state.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';

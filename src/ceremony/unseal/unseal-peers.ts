@@ -5,9 +5,12 @@ import { formatShareProgress, createWrongSharesError } from '../quorum/share-col
 import { listAcceptedShares } from '../quorum/start-rekey-or-generate-root.ts';
 import { withSharePrompts } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
-import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
+import {
+  findRejectedShareFingerprints,
+  createOutdatedRosterError,
+} from '../../ceremony-protocol/roster/validate-share.ts';
 import { submitShareToPeer } from './submit-share.ts';
-import { UNKNOWN_UNSEAL_PROGRESS } from './unseal-operation.ts';
+import { UNKNOWN_UNSEAL_PROGRESS } from '../../ceremony-protocol/operations/unseal-operation.ts';
 import {
   findSharesAcceptedByAllPeers,
   describePeerUnsealState,

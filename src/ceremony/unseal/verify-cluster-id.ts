@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { computeClockSkewMs, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { computeClockSkewMs, isPeerUnsealed, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 
 /**
  * Records the current state of every peer, and requires that all unsealed peers report the same cluster id, equal to

@@ -1,6 +1,6 @@
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-status.ts';
+import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { formatPeerNameList, type PeerUnsealState, type ShareCountCheck } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { toSignatureFileBaseName } from '../../ceremony/record/participants.ts';
-import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
+import { toSignatureFileBaseName } from '../../record/participants.ts';
+import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
 import { readTextFile, writeNewFile } from '../../core/files/files.ts';
 import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';

@@ -375,7 +375,7 @@ async function loadSealCustodians(
     ),
   ];
   if (rosterFiles.length === 0) return [];
-  const { loadRoster } = await import('../../ceremony/roster/roster.ts');
+  const { loadRoster } = await import('../../ceremony-protocol/roster/roster.ts');
   return Promise.all(
     rosterFiles.map(async ({ namespace, roster: file }): Promise<SealCustodians> => {
       const { threshold, shares, 'cluster-id': clusterId } = await loadRoster(file);

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { parseAuditedRequest, classifyKeyOperationPath } from '../../ceremony/record/audit/requests-in-audit-log.ts';
+import { parseAuditedRequest, classifyKeyOperationPath } from '../../record/audit/requests-in-audit-log.ts';
 import { LruMap } from '../lru-map.ts';
 import {
   type AlertRuleTemplate,

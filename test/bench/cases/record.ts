@@ -1,9 +1,9 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { canonicalJson, FIRST_LINE_PREVIOUS_HASH, sha256 } from '../../../src/ceremony/record/line-format.ts';
-import { accepted, opened } from '../../ceremony/record/samples.ts';
+import type { RecordEvent } from '../../../src/record/events.ts';
+import { canonicalJson, FIRST_LINE_PREVIOUS_HASH, sha256 } from '../../../src/record/line-format.ts';
+import { accepted, opened } from '../../record/samples.ts';
 import type { Benchmark, Side } from '../case.ts';
 import { processSide, type ProcessRun } from '../process-side.ts';
 import { environment, QUORATE } from '../quorate.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { diagnoseCluster } from '../../../src/ceremony/cluster/diagnose-cluster.ts';
-import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../../../src/ceremony-protocol/cluster/peer-status.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';
 
 function survey(state: PeerStatus['state'], seal: Partial<SealStatus> = {}, leaderAddress = ''): PeerStatus {

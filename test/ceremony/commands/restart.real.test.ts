@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { findRecordedChecks } from '../../../src/ceremony/record/events.ts';
+import { findRecordedChecks } from '../../../src/record/events.ts';
 import {
   administrate,
   expectNothingOf,

@@ -5,7 +5,7 @@ import { command as rotateRecoveryKey } from '../../../src/ceremony/commands/rot
 import { command as rotateRootKey } from '../../../src/ceremony/commands/rotate-root-key.ts';
 import { command as seal } from '../../../src/ceremony/commands/seal.ts';
 import { codeOf } from '../../support/errors.ts';
-import { temporary } from '../record/samples.ts';
+import { temporary } from '../../record/samples.ts';
 import { capture } from './ceremony/context.ts';
 
 const commands = { init, rootToken, rotateRecoveryKey, rotateRootKey, seal };

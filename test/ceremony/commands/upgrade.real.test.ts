@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { filterRecordLines } from '../../../src/ceremony/record/events.ts';
+import { filterRecordLines } from '../../../src/record/events.ts';
 import { lastRecord } from '../../support/desk.ts';
 import { createOperationsDesk, serveRestarts, unwrap } from '../../support/operations.ts';
 import { errorCode } from '../../support/quorate.ts';

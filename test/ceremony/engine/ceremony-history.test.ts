@@ -7,8 +7,8 @@ import {
   deleteRecordIfNothingHappened,
   findUnfinishedKeyChangeCeremony,
 } from '../../../src/ceremony/engine/ceremony-history.ts';
-import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { createRecord } from '../../../src/ceremony/record/recorder.ts';
+import type { RecordEvent } from '../../../src/record/events.ts';
+import { createRecord } from '../../../src/record/recorder.ts';
 
 const DIGEST = `sha256:${'0'.repeat(64)}`;
 const started = (id: string): RecordEvent => ({ event: 'step.started', step: '1', id, title: id, who: 'somebody' });

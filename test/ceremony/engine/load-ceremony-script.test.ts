@@ -2,16 +2,16 @@ import { describe, expect, it } from 'vitest';
 import { checkNewCustodiansHaveSshKeys } from '../../../src/ceremony/rotation/preflight.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
 import {
-  listCeremonyScriptCustodians,
   checkNoPlaceholderSshKeys,
   loadCeremonyScript,
   addRosterSshKeys,
 } from '../../../src/ceremony/engine/load-ceremony-script.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 import { codeOf } from '../../support/errors.ts';
+import { listCeremonyScriptCustodians } from '../../../src/ceremony-protocol/scripts/common-fields.ts';
 
 describe('a script', () => {
   const secret = `hvs.${'aB3'.repeat(8)}`;

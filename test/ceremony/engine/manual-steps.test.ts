@@ -4,10 +4,10 @@ import type { CeremonyStep } from '../../../src/ceremony/engine/ceremony-kind.ts
 import { type CeremonyEnvironment, resumeCeremony, startCeremony } from '../../../src/ceremony/engine/engine.ts';
 import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
 import type { ManualStep } from '../../../src/ceremony/people/participant-prompts.ts';
-import { readValidRecord } from '../../../src/ceremony/record/read.ts';
+import { readValidRecord } from '../../../src/record/read.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../../src/cli/connect-cluster.ts';
 import { PromptCancelledError } from '../../../src/core/errors.ts';
-import { temporary } from '../record/samples.ts';
+import { temporary } from '../../record/samples.ts';
 
 const QUESTION = 'Does anybody object?';
 

@@ -1,10 +1,9 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
-import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
-import { readRecord } from '../../../src/ceremony/record/read.ts';
-import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony/remote/custodian-token-role.ts';
+import { verifyAgainstAuditLogs } from '../../../src/record/audit/verify.ts';
+import { readRecord } from '../../../src/record/read.ts';
+import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony-protocol/tickets/custodian-token-role.ts';
 import { openAuditLog } from '../../../src/vault/audit/read.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';
@@ -12,6 +11,7 @@ import { madeUpCustodians } from '../../support/custodians.ts';
 import { lastRecord, layDesk } from '../../support/desk.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
 import { asks, typeQuorate } from '../../support/typing.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 /** @returns a folder whose quorate.yaml describes an empty cluster. */
 async function prepareFolder(): Promise<string> {

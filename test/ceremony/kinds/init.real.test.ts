@@ -19,7 +19,7 @@ import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
-import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
+import { verifyAgainstAuditLogs } from '../../../src/record/audit/verify.ts';
 import { openAuditLog } from '../../../src/vault/audit/read.ts';
 
 let crew: Crew;

@@ -2,8 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
-import type { RecordLine } from '../../../src/ceremony/record/events.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { RecordLine } from '../../../src/record/events.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster, waitForAll, waitForVoters } from '../../support/cluster.ts';

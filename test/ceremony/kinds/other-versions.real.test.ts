@@ -1,6 +1,6 @@
 // Servers: openbao (a proxy answers as its older releases do)
 import { describe, expect, it } from 'vitest';
-import { RotationOperation } from '../../../src/ceremony/rotation/rotation-api.ts';
+import { RotationOperation } from '../../../src/ceremony-protocol/operations/rotation-api.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { sharedCluster } from '../../support/cluster.ts';

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import type { LiveCluster } from '../../support/cluster.ts';
 import { faultsOf } from '../../support/completion.ts';

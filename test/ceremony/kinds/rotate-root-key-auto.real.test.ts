@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { type LiveCluster, temporaryFolder, waitForAll, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';

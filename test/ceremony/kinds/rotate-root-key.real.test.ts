@@ -1,8 +1,8 @@
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { RecordLine } from '../../../src/ceremony/record/events.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { RecordLine } from '../../../src/record/events.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import {

@@ -1,7 +1,7 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ParticipantInteraction } from '../../../src/ceremony/people/participant-prompts.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import {
   callPeer,

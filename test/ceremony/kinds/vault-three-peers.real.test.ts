@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import type { QuorateError } from '../../../src/core/errors.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';

@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { parseRoster } from '../../../src/ceremony/roster/roster.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { fetchPeerStatuses } from '../../../src/ceremony/cluster/peer-status.ts';
+import { parseRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
+import { fetchPeerStatuses } from '../../../src/ceremony-protocol/cluster/peer-status.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { callPeer, reseal, sharedCluster, temporaryFolder, unsealPeer } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
-import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { RecordEvent } from '../../../src/record/events.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { buildCustodianEvents, findCustodiansMissingFromScript } from '../../../src/ceremony/people/participants.ts';
 
 const SSH = `SHA256:${'a'.repeat(43)}`;

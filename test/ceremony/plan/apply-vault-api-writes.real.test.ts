@@ -1,14 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { applyCeremonyScriptApiWrites, type ApiWrite } from '../../../src/ceremony/plan/apply-vault-api-writes.ts';
+import { applyCeremonyScriptApiWrites } from '../../../src/ceremony/plan/apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { validateRecordLine } from '../../../src/ceremony/record/line-format.ts';
+import type { RecordEvent, RecordLine } from '../../../src/record/events.ts';
+import { validateRecordLine } from '../../../src/record/line-format.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { describeOn } from '../../support/only-on.ts';
+import type { ApiWrite } from '../../../src/ceremony-protocol/scripts/api-write-schema.ts';
 
 const POLICY = 'path "secret/*" {\n  capabilities = ["read"]\n}\n\n';
 

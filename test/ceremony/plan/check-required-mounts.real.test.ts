@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { diffPlanAgainstServer } from '../../../src/ceremony/plan/diff-against-server.ts';
-import type { RootTokenPlan } from '../../../src/ceremony/plan/root-token-plan-schema.ts';
+import type { RootTokenPlan } from '../../../src/ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';

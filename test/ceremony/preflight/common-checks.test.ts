@@ -5,7 +5,7 @@ import {
   checkSameVersion,
   checkThresholdPolicy,
 } from '../../../src/ceremony/preflight/common-checks.ts';
-import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../../../src/ceremony-protocol/cluster/peer-status.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../../src/cli/connect-cluster.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import type { HealthStatus, SealStatus } from '../../../src/vault/cluster/peer.ts';

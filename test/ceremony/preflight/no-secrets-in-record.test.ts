@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { CeremonyCluster } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import { assertNoSecretsInRecordedSettings } from '../../../src/ceremony/preflight/no-secrets-in-record.ts';
-import type { BaseCeremonyScript } from '../../../src/ceremony/engine/ceremony-script-schema.ts';
+import type { BaseCeremonyScript } from '../../../src/ceremony-protocol/scripts/common-fields.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
+import type { CeremonyCluster } from '../../../src/ceremony-protocol/cluster/cluster-access.ts';
 
 const TOKEN = `s.${'aB3'.repeat(8)}`;
 const HOST = 'vault-b.production-eu-west-1.example.com';

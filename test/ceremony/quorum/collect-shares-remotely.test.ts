@@ -7,17 +7,17 @@ import type {
   ShareCollectionResult,
   ShareCollectionOptions,
 } from '../../../src/ceremony/quorum/share-collection-options.ts';
-import type { ShareSubmissionResponse } from '../../../src/ceremony/quorum/share-submission-types.ts';
-import type { RecordLine } from '../../../src/ceremony/record/events.ts';
+import type { ShareSubmissionResponse } from '../../../src/ceremony-protocol/operations/share-submission-types.ts';
+import type { RecordLine } from '../../../src/record/events.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
-import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';
-import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony-protocol/messages/session-signing-key.ts';
+import type { CeremonyInvitation } from '../../../src/ceremony-protocol/messages/invitation.ts';
 import {
   serialiseCustodianReceiptBody,
   renderCustodianReceipt,
   type VaultResponseToSubmittedShare,
-} from '../../../src/ceremony/remote/custodian-receipt.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+} from '../../../src/ceremony-protocol/messages/custodian-receipt.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, KEY } from '../remote/samples.ts';

@@ -3,9 +3,9 @@ import type {
   ShareSubmissionResponse,
   QuorumOperation,
   ShareSubmissionProgress,
-} from '../../../src/ceremony/quorum/share-submission-types.ts';
-import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import type { Share } from '../../../src/ceremony/shares/share.ts';
+} from '../../../src/ceremony-protocol/operations/share-submission-types.ts';
+import type { RecordEvent, RecordLine } from '../../../src/record/events.ts';
+import type { Share } from '../../../src/ceremony-protocol/shares/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 

@@ -2,13 +2,14 @@ import { beforeAll, expect, it } from 'vitest';
 import {
   RekeyOrGenerateRootClient,
   type KeyOperationKind,
-} from '../../../src/ceremony/quorum/rekey-and-generate-root-client.ts';
-import { cancelRootGeneration, readRootGenerationStatus } from '../../../src/ceremony/root-generation/attempt.ts';
+} from '../../../src/ceremony-protocol/operations/rekey-and-generate-root-client.ts';
+import { cancelRootGeneration } from '../../../src/ceremony/root-generation/attempt.ts';
 import { generateOtp } from '../../../src/ceremony/root-generation/otp.ts';
-import { RotationOperation } from '../../../src/ceremony/rotation/rotation-api.ts';
-import { parseShare, type Share } from '../../../src/ceremony/shares/share.ts';
+import { RotationOperation } from '../../../src/ceremony-protocol/operations/rotation-api.ts';
+import { parseShare, type Share } from '../../../src/ceremony-protocol/shares/share.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
+import { readRootGenerationStatus } from '../../../src/ceremony-protocol/operations/root-generation-status.ts';
 
 const share = (hex: string): Share => parseShare(Secret.fromText(hex));
 const NOBODYS = 'e0a1c2b3-0000-0000-0000-000000000000';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
+import type { RecordEvent, RecordLine } from '../../../src/record/events.ts';
 import { wasKeyOperationStartedByCeremony } from '../../../src/ceremony/quorum/start-rekey-or-generate-root.ts';
 
 const starting: RecordEvent = { event: 'operation.starting', operation: 'root-token' };

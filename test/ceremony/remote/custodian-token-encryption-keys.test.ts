@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { CEREMONY_SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../../src/record/folder.ts';
 import {
   findCustodianKeysByFingerprint,
   loadCustodianTokenEncryptionKeys,

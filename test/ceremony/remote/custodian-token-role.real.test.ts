@@ -1,17 +1,17 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import {
   REMOTE_CEREMONY_POLICY,
   CUSTODIAN_TOKEN_ROLE,
   CUSTODIAN_TOKEN_TTL_SECONDS,
   buildCustodianTokenRoleAndPolicyRequests,
-} from '../../../src/ceremony/remote/custodian-token-role.ts';
+} from '../../../src/ceremony-protocol/tickets/custodian-token-role.ts';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { callPeer, initialisedCluster, type LiveCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 const CREATE = `auth/token/create/${CUSTODIAN_TOKEN_ROLE}`;
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { loadCeremonyScript } from '../../../src/ceremony/engine/load-ceremony-script.ts';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
-import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony/remote/custodian-token-role.ts';
+import { buildCustodianTokenRoleAndPolicyRequests } from '../../../src/ceremony-protocol/tickets/custodian-token-role.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 it('ships a root token plan with the same writes as an init', async () => {
   const { text, file } = await readCeremonyTemplate('remote-custodians');

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import {
   unwrapCustodianTokenFile,
   renderWrappedCustodianToken,
-} from '../../../src/ceremony/remote/joining/unwrap-custodian-token.ts';
+} from '../../../src/ceremony-protocol/tickets/unwrap-custodian-token.ts';
 import {
   type CustodianTokenIssuer,
   deleteCustodianTokenPolicyAndRoles,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { CustodianTask } from '../../../src/ceremony/remote/action-requested-from-custodian.ts';
+import type { CustodianTask } from '../../../src/ceremony-protocol/messages/custodian-task.ts';
 import { renderCustodianTokenPolicy } from '../../../src/ceremony/remote/custodian-tokens.ts';
 import { codeOf } from '../../support/errors.ts';
 import { anInvitation } from './samples.ts';

@@ -1,9 +1,9 @@
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { CUSTODIAN_TOKEN_ROLE } from '../../../src/ceremony/remote/custodian-token-role.ts';
-import { loadRoster } from '../../../src/ceremony/roster/roster.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import { CUSTODIAN_TOKEN_ROLE } from '../../../src/ceremony-protocol/tickets/custodian-token-role.ts';
+import { loadRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../../support/cluster.ts';

@@ -2,8 +2,8 @@ import {
   type CeremonyInvitation,
   hashCeremonyInvitation,
   hashCeremonyScriptInInvitation,
-} from '../../../src/ceremony/remote/invitation.ts';
-import type { CustodianReceiptBody } from '../../../src/ceremony/remote/custodian-receipt.ts';
+} from '../../../src/ceremony-protocol/messages/invitation.ts';
+import type { CustodianReceiptBody } from '../../../src/ceremony-protocol/messages/custodian-receipt.ts';
 
 export const KEY = `SHA256:${'A'.repeat(43)}`;
 const DIGEST = 'ab'.repeat(32);

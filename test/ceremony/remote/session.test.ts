@@ -7,25 +7,25 @@ import {
   deriveVerificationWords,
   parseCeremonyInvitation,
   renderCeremonyInvitation,
-} from '../../../src/ceremony/remote/invitation.ts';
-import { CeremonyInvitationInbox } from '../../../src/ceremony/remote/joining/invitation-inbox.ts';
+} from '../../../src/ceremony-protocol/messages/invitation.ts';
+import { CeremonyInvitationInbox } from '../../../src/custodian/joining/invitation-inbox.ts';
 import {
   parseUnwrappedCustodianToken,
   renderUnwrappedCustodianToken,
-} from '../../../src/ceremony/remote/joining/unwrap-custodian-token.ts';
+} from '../../../src/ceremony-protocol/tickets/unwrap-custodian-token.ts';
 import {
   createCeremonySessionSigningKey,
   type CeremonySessionSigningKey,
-} from '../../../src/ceremony/remote/session-signing-key.ts';
-import { writeExchangeFolderFile } from '../../../src/ceremony/remote/shared-message-folder.ts';
+} from '../../../src/ceremony-protocol/messages/session-signing-key.ts';
+import { writeExchangeFolderFile } from '../../../src/ceremony-protocol/messages/shared-message-folder.ts';
 import {
   renderCeremonyStatusMessage,
   type CeremonyStatusMessage,
-} from '../../../src/ceremony/remote/ceremony-status-message.ts';
+} from '../../../src/ceremony-protocol/messages/ceremony-status-message.ts';
 import {
   buildRequestToJoinShareQueue,
   ShareSubmissionQueue,
-} from '../../../src/ceremony/remote/share-submission-queue.ts';
+} from '../../../src/ceremony-protocol/messages/share-submission-queue.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { anInvitation } from './samples.ts';
 

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
-import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';
-import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony-protocol/messages/session-signing-key.ts';
+import type { CeremonyInvitation } from '../../../src/ceremony-protocol/messages/invitation.ts';
 import {
   serialiseCustodianReceiptBody,
   renderCustodianReceipt,
-} from '../../../src/ceremony/remote/custodian-receipt.ts';
+} from '../../../src/ceremony-protocol/messages/custodian-receipt.ts';
 import { unsealRemotely, createUnsealProgressPoller } from '../../../src/ceremony/remote/unseal.ts';
-import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../../../src/ceremony-protocol/cluster/peer-status.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../../../src/ceremony/unseal/wait-for-peers.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';

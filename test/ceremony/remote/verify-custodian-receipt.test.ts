@@ -5,10 +5,10 @@ import {
   type AuthorisedReceiptSigner,
 } from '../../../src/ceremony/remote/verify-custodian-receipt.ts';
 import { INVITATION_CHECK_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
-import { type CeremonyInvitation, hashCeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
-import type { CustodianReceiptBody } from '../../../src/ceremony/remote/custodian-receipt.ts';
+import { type CeremonyInvitation, hashCeremonyInvitation } from '../../../src/ceremony-protocol/messages/invitation.ts';
+import type { CustodianReceiptBody } from '../../../src/ceremony-protocol/messages/custodian-receipt.ts';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import { sha256 } from '../../../src/ceremony/record/line-format.ts';
+import { sha256 } from '../../../src/record/line-format.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation, KEY } from './samples.ts';
 

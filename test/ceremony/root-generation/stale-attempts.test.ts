@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
+import type { RecordEvent, RecordLine } from '../../../src/record/events.ts';
 import { findStaleRootGenerations } from '../../../src/ceremony/root-generation/stale-attempts.ts';
 
 const started = (peer: string, nonce: string): RecordEvent => ({

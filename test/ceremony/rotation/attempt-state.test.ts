@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { VALID_SHARE_SET_CHECK } from '../../../src/ceremony/record/issued-shares.ts';
+import type { RecordEvent, RecordLine } from '../../../src/record/events.ts';
+import { VALID_SHARE_SET_CHECK } from '../../../src/record/issued-shares.ts';
 import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
 
 const started: RecordEvent = {

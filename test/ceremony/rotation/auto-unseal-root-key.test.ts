@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
-import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony-protocol/messages/session-signing-key.ts';
 import type { CeremonyEnvironment } from '../../../src/ceremony/engine/engine.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { Peer } from '../../../src/vault/cluster/peer.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';

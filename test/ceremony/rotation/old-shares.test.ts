@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { eventsOf } from '../../support/completion.ts';

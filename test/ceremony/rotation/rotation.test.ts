@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
-import type { RecordLine } from '../../../src/ceremony/record/events.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { RecordLine } from '../../../src/record/events.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

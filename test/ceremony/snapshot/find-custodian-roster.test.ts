@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { createRosterForNewShares, renderRoster } from '../../../src/ceremony/roster/roster.ts';
-import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import { createRosterForNewShares, renderRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { findSnapshotRoster } from '../../../src/ceremony/snapshot/find-custodian-roster.ts';
 import { rosterOf } from '../../support/desk.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { parseShare } from '../../../src/ceremony/shares/share.ts';
+import { parseShare } from '../../../src/ceremony-protocol/shares/share.ts';
 import { submitShareToPeer } from '../../../src/ceremony/unseal/submit-share.ts';
 import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/peer-unseal-state.ts';
 import { QuorateError } from '../../../src/core/errors.ts';

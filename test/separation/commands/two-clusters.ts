@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
-import { renderRoster } from '../../../src/ceremony/roster/roster.ts';
+import { renderRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
 import type { ServerName } from '../../servers.ts';
 import { baoBinary, SERVER, serverVariable } from '../../support/server.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';

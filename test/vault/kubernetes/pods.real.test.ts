@@ -1,7 +1,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ROLE_ID_FILE } from '../../../src/ceremony/kinds/init/auth-method-schema.ts';
+import { ROLE_ID_FILE } from '../../../src/ceremony-protocol/scripts/auth-method-schema.ts';
 import { connectCluster } from '../../../src/cli/connect-cluster.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';

@@ -5,7 +5,7 @@ import {
   fetchRekeyOrGenerateRootStatus,
   parseShareResponse,
   parseRekeyOrGenerateRootStatus,
-} from '../../../src/ceremony/quorum/rekey-and-generate-root-responses.ts';
+} from '../../../src/ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
 import type { HttpMethod, VaultResponse, PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { isInvalidTokenResponse } from '../../../src/vault/responses/errors.ts';
 import { getResponseSection } from '../../../src/vault/responses/parse.ts';

@@ -7,7 +7,7 @@ import {
 } from '../../adopt-existing-cluster/ceremony-prerequisites.ts';
 import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { ensureSecretIdFile } from '../../kinds/init/approle.ts';
-import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import { fetchPeerStatuses } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readPath } from '../../../vault/api/node-vault-commands.ts';

@@ -4,10 +4,13 @@ import { wrapLines } from '../../../core/text-layout.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { VaultResource } from '../../../vault/setup/resource.ts';
 import type { CeremonyPrerequisites } from '../../adopt-existing-cluster/ceremony-prerequisites.ts';
-import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleAndPolicyRequests } from '../../remote/custodian-token-role.ts';
+import {
+  REMOTE_CEREMONY_POLICY,
+  buildCustodianTokenRoleAndPolicyRequests,
+} from '../../../ceremony-protocol/tickets/custodian-token-role.ts';
 import { askWhetherCustodiansAreRemote } from '../remote-custodians-option.ts';
 import type { AdministratorSession } from './select-cluster.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 interface RemoteOptions {
   readonly needs: CeremonyPrerequisites;

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { extractAddressHost, sanitiseConfigName } from '../../adopt-existing-cluster/cluster-members.ts';
-import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import { fetchPeerStatuses } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
 import type { KubernetesConfig } from '../../../config/kubernetes.ts';
 import type { ConfigDraft } from '../../../cli/connect-cluster/draft-quorate-yaml.ts';

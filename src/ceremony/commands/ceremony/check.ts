@@ -8,7 +8,7 @@ import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import { createCeremonyDependencies } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { type PreflightFinding, serialisePreflightFinding } from '../../preflight/findings.ts';
-import { sha256 } from '../../record/line-format.ts';
+import { sha256 } from '../../../record/line-format.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
@@ -44,7 +44,7 @@ export const command = defineCommand({
         import('../../engine/load-ceremony-script.ts'),
         createCeremonyDependencies(context),
         context.policy(),
-        import('../../record/pgp-word-list.ts'),
+        import('../../../record/pgp-word-list.ts'),
       ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const { script, kind } = loaded;

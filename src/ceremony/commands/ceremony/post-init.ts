@@ -2,15 +2,15 @@ import { existsSync } from 'node:fs';
 import { copyFile, constants } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import type { AuthSettings } from '../../../config/auth-methods.ts';
-import type { InitScript } from '../../kinds/init/script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
-import { ROSTER_FILE } from '../../roster/save.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { readTextFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
-import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
+import { findConfiguredRosterFile } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+import { ROSTER_FILE } from '../../../record/folder.ts';
 
 /** The roster and auth settings that result from an init. */
 export interface PostInitResult {
@@ -51,7 +51,7 @@ export async function runPostInitSetup(
 
   const login = (script as InitScript)['ceremony-login'];
   if (login === undefined) return isPathFree ? { roster: rosterPath } : {};
-  const { buildCeremonyAuthSettings } = await import('../../kinds/init/auth-method-schema.ts');
+  const { buildCeremonyAuthSettings } = await import('../../../ceremony-protocol/scripts/auth-method-schema.ts');
   const config = await context.config();
   const configFolder = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
@@ -73,7 +73,7 @@ export async function runPostInitSetup(
 
 /** Reports whether the file `roster` contains all shares of `other`, in any generation. */
 async function listsSameShares(roster: string, other: string): Promise<boolean> {
-  const { loadRoster } = await import('../../roster/roster.ts');
+  const { loadRoster } = await import('../../../ceremony-protocol/roster/roster.ts');
   const [text, { shares }] = await Promise.all([readTextFile(roster), loadRoster(other)]);
   return shares.every(({ fingerprint }) => text.includes(fingerprint.sha256));
 }

@@ -6,6 +6,7 @@ import { createCeremonyDependencies } from '../../cli/common-options.ts';
 import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
 import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
+import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 
 /** Runs a ceremony's read-only preflight checks against the real cluster. */
 export async function runLivePreflight(
@@ -17,9 +18,8 @@ export async function runLivePreflight(
 ): Promise<readonly PreflightFinding[]> {
   const cluster = await context.cluster({ cluster: script.cluster });
   const cachedLogin = context.heldLogin(cluster);
-  const [{ revokeCeremonyToken }, { resolveCeremonyClusterOrNamespace }, policy, tools] = await Promise.all([
-    import('./runner.ts'),
-    import('./resolve-cluster-or-namespace.ts'),
+  const [{ resolveCeremonyClusterOrNamespace }, policy, tools] = await Promise.all([
+    import('../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts'),
     context.policy(),
     createCeremonyDependencies(context),
   ]);

@@ -2,10 +2,10 @@ import { join } from 'node:path';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
-import { filterRecordLines, type RecordLine } from '../../record/events.ts';
-import { RECORD_FILE } from '../../record/folder.ts';
-import { listParticipants } from '../../record/participants.ts';
-import { readRecord } from '../../record/read.ts';
+import { filterRecordLines, type RecordLine } from '../../../record/events.ts';
+import { RECORD_FILE } from '../../../record/folder.ts';
+import { listParticipants } from '../../../record/participants.ts';
+import { readRecord } from '../../../record/read.ts';
 import { quoteShellWord } from '../../../core/shell-quote.ts';
 
 /** The steps of an init or a rotation in which custodians decrypt or submit their new shares. */

@@ -14,21 +14,27 @@ import type {
   RemoteCustodians,
   EncryptedCustodianTokens,
 } from '../../remote/remote-custodians-interface.ts';
-import { type CeremonyInvitation, deriveVerificationWords } from '../../remote/invitation.ts';
+import { type CeremonyInvitation, deriveVerificationWords } from '../../../ceremony-protocol/messages/invitation.ts';
 import {
   type CustodianReceipt,
   CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
   hashEncodedCustodianReceipt,
-} from '../../remote/custodian-receipt.ts';
-import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
-import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/shared-message-folder.ts';
-import { isRequestToJoinShareQueue, QUEUE_REQUEST_SUFFIX } from '../../remote/share-submission-queue.ts';
-import { ROSTER_FILE } from '../../roster/save.ts';
-import { loadRoster } from '../../roster/roster.ts';
+} from '../../../ceremony-protocol/messages/custodian-receipt.ts';
+import { createCeremonySessionSigningKey } from '../../../ceremony-protocol/messages/session-signing-key.ts';
+import {
+  listExchangeFolderFiles,
+  readExchangeFolderFile,
+} from '../../../ceremony-protocol/messages/shared-message-folder.ts';
+import {
+  isRequestToJoinShareQueue,
+  QUEUE_REQUEST_SUFFIX,
+} from '../../../ceremony-protocol/messages/share-submission-queue.ts';
+import { loadRoster } from '../../../ceremony-protocol/roster/roster.ts';
 import {
   revokeManuallyIssuedCustodianTokens,
   revokeCustodianTokensSentInInvitations,
 } from './revoke-custodian-tokens.ts';
+import { ROSTER_FILE } from '../../../record/folder.ts';
 
 /** Words that the administrator can type to stop waiting for receipts. */
 const STOP_WORDS = new Set(['lost', 'stop']);

@@ -4,7 +4,7 @@ import { readTextFile } from '../../../core/files/files.ts';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareInputOptions } from '../../cli/share-sources.ts';
+import { shareInputOptions } from '../../../custodian/cli/share-sources.ts';
 
 /** `quorate ceremony resume`: reads the servers' current state and continues the ceremony from there. */
 export const command = defineCommand({
@@ -35,9 +35,9 @@ export const command = defineCommand({
       { runCeremonyWithSummary },
     ] = await Promise.all([
       import('../../engine/load-ceremony-script.ts'),
-      import('../../record/events.ts'),
-      import('../../record/folder.ts'),
-      import('../../record/read.ts'),
+      import('../../../record/events.ts'),
+      import('../../../record/folder.ts'),
+      import('../../../record/read.ts'),
       import('./summary.ts'),
     ]);
     const location = await locateRecord(resolve(context.cwd, record));

@@ -6,13 +6,13 @@ import {
   revokeCustodianTokensByAccessor,
   listCustodianTokenAccessors,
 } from '../../remote/auto-issue-custodian-tokens.ts';
-import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../remote/custodian-token-role.ts';
+import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../../ceremony-protocol/tickets/custodian-token-role.ts';
 import { deleteCustodianTokenPolicyAndRoles, createCustodianTokenIssuer } from '../../remote/custodian-tokens.ts';
 import type { CeremonyEnvironment } from '../../engine/engine.ts';
-import { requireClusterLeader, withPeerSession } from '../../cluster/active-node.ts';
-import { RECORD_FILE } from '../../record/folder.ts';
-import { readRecord } from '../../record/read.ts';
-import { upgradeLegacyLine } from '../../record/legacy-events.ts';
+import { requireClusterLeader, withPeerSession } from '../../../ceremony-protocol/cluster/active-node.ts';
+import { RECORD_FILE } from '../../../record/folder.ts';
+import { readRecord } from '../../../record/read.ts';
+import { upgradeLegacyLine } from '../../../record/legacy-events.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
 import { quoteShellWord } from '../../../core/shell-quote.ts';

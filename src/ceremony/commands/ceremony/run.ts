@@ -2,7 +2,7 @@ import { dirname, resolve } from 'node:path';
 import { readTextFile } from '../../../core/files/files.ts';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareInputOptions } from '../../cli/share-sources.ts';
+import { shareInputOptions } from '../../../custodian/cli/share-sources.ts';
 
 /** `quorate ceremony run`: runs a reviewed script with the participants at this terminal. */
 export const command = defineCommand({

@@ -16,16 +16,17 @@ import {
   resolveCeremonyClusterOrNamespace,
   assertCeremonyScriptNamespaceMatches,
   assertNamespaceSealStatusReadable,
-} from './resolve-cluster-or-namespace.ts';
+} from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import type { RemoteCustodianExchange } from './remote-custodian-exchange.ts';
 import { installNewRoster } from './update-custodian-roster-file.ts';
-import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
+import { type ShareSource, parseShareSources } from '../../../custodian/cli/share-sources.ts';
 import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
 import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
-import { warnIfSwapEnabled } from '../memory-swap-warning.ts';
+import { warnIfSwapEnabled } from '../../../cli/terminal/memory-swap-warning.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 
 /** Command-line options that control how a ceremony runs. */
 interface CeremonyRunFlags extends OptionValues<typeof hsmPinOptions> {
@@ -180,16 +181,6 @@ async function openExchange(
     cluster,
     login,
   });
-}
-
-/** Revokes the command's tokens, and prints the accessor of any that could not be revoked. */
-export async function revokeCeremonyToken(
-  { output }: Pick<CommandContext, 'output'>,
-  cachedLogin: Pick<CeremonyAdminSession, 'end'>,
-): Promise<void> {
-  for (const accessor of await cachedLogin.end()) {
-    output.say(`The ceremony's token may stay valid until it expires: accessor ${accessor}`);
-  }
 }
 
 async function buildCeremonyEnvironment(

@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
 import type { CeremonyOutcome } from '../../engine/engine.ts';
-import type { IssuedShareSet } from '../../record/issued-shares.ts';
-import { digestToPgpWords } from '../../record/pgp-word-list.ts';
+import type { IssuedShareSet } from '../../../record/issued-shares.ts';
+import { digestToPgpWords } from '../../../record/pgp-word-list.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import { type PostInitResult, runPostInitSetup } from './post-init.ts';

@@ -5,8 +5,8 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import { readTextFile, replaceFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import type { LoadedCeremonyScript } from '../../engine/load-ceremony-script.ts';
-import { ROSTER_FILE } from '../../roster/save.ts';
-import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
+import { findConfiguredRosterFile } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { ROSTER_FILE } from '../../../record/folder.ts';
 
 /** Kinds whose roster replaces the one named in quorate.yaml. `runPostInitSetup` handles an init's roster. */
 const ROSTER_ADVANCING_KINDS = new Set(['drill', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal']);
@@ -31,7 +31,7 @@ export async function installNewRoster(
     !existsSync(newRosterPath)
   )
     return;
-  const { canReplaceRoster, loadRoster } = await import('../../roster/roster.ts');
+  const { canReplaceRoster, loadRoster } = await import('../../../ceremony-protocol/roster/roster.ts');
   const [next, current] = [
     await loadRoster(newRosterPath),
     existsSync(rosterPath) ? await loadRoster(rosterPath) : undefined,

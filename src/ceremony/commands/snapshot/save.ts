@@ -3,12 +3,12 @@ import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cl
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
-import type { Roster } from '../../roster/schema.ts';
+import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
 import { formatThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
-import { revokeCeremonyToken } from '../ceremony/runner.ts';
-import { resolveCeremonyClusterOrNamespace } from '../ceremony/resolve-cluster-or-namespace.ts';
+import { resolveCeremonyClusterOrNamespace } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 

@@ -2,24 +2,27 @@ import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/node-vault-commands.ts';
 import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
-import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE } from '../../remote/custodian-token-role.ts';
+import { recordAuditHmacs } from '../../../record/audit/audit-hmacs.ts';
+import {
+  REMOTE_CEREMONY_POLICY,
+  CUSTODIAN_TOKEN_ROLE,
+} from '../../../ceremony-protocol/tickets/custodian-token-role.ts';
 import {
   countRootTokens,
   verifyBreakGlassAccess,
   revokeTokenAndVerify,
   isBreakGlassVerified,
 } from './verify-break-glass-access.ts';
-import type { CeremonyAuthConfig } from './auth-method-schema.ts';
+import type { CeremonyAuthConfig } from '../../../ceremony-protocol/scripts/auth-method-schema.ts';
 import {
   type UserpassPasswordCache,
   logInWithCeremonyCredentials,
   createCeremonyCredentials,
 } from './ceremony-credentials.ts';
-import { buildCustodianTokenRoleRequests, addRemoteCustodianPolicy } from './remote-custodians.ts';
+import { addRemoteCustodianPolicy } from './remote-custodians.ts';
 import type { RootTokenSession } from './root-token-session.ts';
-import type { InitScript } from './script.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { type InitScript, buildCustodianTokenRoleRequests } from '../../../ceremony-protocol/scripts/init.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';

@@ -9,8 +9,8 @@ import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
 import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
-import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-method-schema.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
+import { type CeremonyAuthConfig, ROLE_ID_FILE } from '../../../ceremony-protocol/scripts/auth-method-schema.ts';
 
 /** Caches the userpass password of the ceremony credentials from its first entry until it is no longer needed. */
 export class UserpassPasswordCache {

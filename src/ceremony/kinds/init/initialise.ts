@@ -5,9 +5,10 @@ import type { InitResponse, Peer } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { decodeEncryptedShare, writeIssuedShareFiles } from '../../shares/save-issued-shares.ts';
 import { type PgpKeysByOwner, requirePgpKey } from '../../shares/pgp-keys.ts';
-import { slugifyPersonName } from '../../engine/ceremony-script-schema.ts';
-import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';
+import { slugifyPersonName } from '../../../ceremony-protocol/scripts/common-fields.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 import { pollUntil } from '../../../core/retry.ts';
+import { ROOT_TOKEN_HOLDER_NAME } from '../../../record/issued-shares.ts';
 
 const REPLY_FILE = 'init-reply.json';
 const SHARES_COMPROMISED_HINT = 'Treat all shares of this init as compromised: wipe the storage and start over.';

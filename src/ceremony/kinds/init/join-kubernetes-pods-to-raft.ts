@@ -4,7 +4,7 @@ import { joinRaftCluster } from '../../../vault/raft/join.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { fetchClusterStatus } from '../../cluster/peer-status.ts';
+import { fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 
 /* The Helm charts configure no retry_join, so quorate joins empty pods itself. */
 

@@ -3,10 +3,10 @@ import { readPath } from '../../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../../vault/responses/parse.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
 import { isBreakGlassVerified } from './verify-break-glass-access.ts';
 import { readRootToken } from './initialise.ts';
-import type { InitScript } from './script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 
 /**
  * Holds the initial root token from its first use, when the administrator decrypts it, until it is revoked. After a

@@ -1,20 +1,13 @@
 import { applyCeremonyScriptApiWrites } from '../../plan/apply-vault-api-writes.ts';
 import type { PreflightContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../cluster/active-node.ts';
+import {
+  requireRaftLeader,
+  withPeerSession,
+  withActivePeerSession,
+} from '../../../ceremony-protocol/cluster/active-node.ts';
 import { checkCeremonyLock } from '../../cluster/ceremony-lock.ts';
-import type { InitScript } from './script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
-
-/** Script keys that do not apply to a namespace: it has no root token, and its parent's tokens are valid in it. */
-const CLUSTER_ONLY_KEYS = ['root-token', 'ceremony-login'] as const;
-
-export function validateNamespaceInit(script: InitScript): readonly string[] {
-  if (script.namespace === undefined) return [];
-  return CLUSTER_ONLY_KEYS.filter((entry) => script[entry] !== undefined).map(
-    (entry) =>
-      `${entry} cannot be combined with namespace: a namespace has no root token, and is managed with its parent's tokens`,
-  );
-}
 
 /** Checks that the ceremony lock is free: a namespace is created in a live cluster, where other ceremonies may run. */
 export async function checkCeremonyLockBeforeNamespaceInit(

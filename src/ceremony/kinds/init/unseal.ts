@@ -3,7 +3,12 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
 import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { selectPeersToUnseal, waitForNamespaceStandbys } from '../../unseal/select-peers.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
@@ -11,7 +16,7 @@ import { RAFT_JOIN_TIMEOUT_MS } from '../../unseal/wait-for-peers.ts';
 import { getIssuedSharePath } from './initialise.ts';
 import { unsealWhileJoiningPodsToRaft } from './join-kubernetes-pods-to-raft.ts';
 import { buildInitialRoster } from './write-custodian-roster.ts';
-import type { InitScript } from './script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 /** Unseals every peer with the newly issued shares. */

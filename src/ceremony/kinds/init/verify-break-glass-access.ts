@@ -2,13 +2,13 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { apiCall, readPath } from '../../../vault/api/node-vault-commands.ts';
 import type { VaultResponse, PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { recordAuditHmacs, recordResponseAuditHmacs } from '../../record/audit/audit-hmacs.ts';
-import type { RecordLine, RecordEventByName } from '../../record/events.ts';
+import { recordAuditHmacs, recordResponseAuditHmacs } from '../../../record/audit/audit-hmacs.ts';
+import type { RecordLine, RecordEventByName } from '../../../record/events.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { generateOtp } from '../../root-generation/otp.ts';
 import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
-import { requestKeyOperationStart } from '../../quorum/rekey-and-generate-root-responses.ts';
-import { formatCancelCommand } from '../../quorum/rekey-and-generate-root-client.ts';
+import { requestKeyOperationStart } from '../../../ceremony-protocol/operations/rekey-and-generate-root-responses.ts';
+import { formatCancelCommand } from '../../../ceremony-protocol/operations/rekey-and-generate-root-client.ts';
 
 /**
  * Verifies that the session can start a root key rotation (recovery key rotation with auto-unseal) and a root token

@@ -1,7 +1,7 @@
 import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { readRecordedShareDecryptions, collectShareDecryptionProofs } from '../../shares/confirm-share-decryption.ts';
 import { getIssuedSharePath } from './initialise.ts';
-import type { InitScript } from './script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
 
 /**
  * Has every custodian decrypt their share and report its fingerprint. This finds an unreadable share while the cluster

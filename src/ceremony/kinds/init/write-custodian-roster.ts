@@ -3,11 +3,12 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile } from '../../../core/files/files.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { saveRosterInRecordFolder, ROSTER_FILE } from '../../roster/save.ts';
-import { parseRoster } from '../../roster/roster.ts';
-import type { Roster } from '../../roster/schema.ts';
+import { saveRosterInRecordFolder } from '../../engine/save-roster.ts';
+import { parseRoster } from '../../../ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
 import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/confirm-share-decryption.ts';
-import type { InitScript } from './script.ts';
+import type { InitScript } from '../../../ceremony-protocol/scripts/init.ts';
+import { ROSTER_FILE } from '../../../record/folder.ts';
 
 /** Builds the first roster generation from the custodians' proofs. `clusterId` is known once a peer is unsealed. */
 export function buildInitialRoster(

@@ -2,7 +2,7 @@ import { apiCall } from '../../../vault/api/node-vault-commands.ts';
 import type { VaultRequestOptions, Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 
 /**
  * A server's seal status during a migration. Between the unseal with `migrate` and the step-down, and on the old leader

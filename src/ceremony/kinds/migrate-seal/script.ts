@@ -4,7 +4,7 @@ import {
   COMMON_CEREMONY_SCRIPT_FIELDS,
   scriptFilePathSchema,
   singleLineTextSchema,
-} from '../../engine/ceremony-script-schema.ts';
+} from '../../../ceremony-protocol/scripts/common-fields.ts';
 
 /** A seal type as `seal-status` reports it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));

@@ -27,7 +27,7 @@ import {
 } from './migration-status.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
 import { NEW_SEAL_CHECK, checkTransitSeal } from './check-transit-seal.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 
 const FINAL_RESTART_CHECK = 'final';
 const ELECTION_TIMEOUT_MS = 90_000;

@@ -1,10 +1,10 @@
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { releaseCeremonyLock } from '../../cluster/ceremony-lock.ts';
-import { RotationOperation } from '../../rotation/rotation-api.ts';
+import { RotationOperation } from '../../../ceremony-protocol/operations/rotation-api.ts';
 import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from '../restore/cleanup.ts';
-import type { RecoverScript } from './script.ts';
+import type { RecoverScript } from '../../../ceremony-protocol/scripts/recover.ts';
 import { type FailedRotation, readFailedRotation } from './restore-after-failed-rotation.ts';
 
 /** Removes the state that the failed rotation left in its snapshot. */

@@ -3,16 +3,16 @@ import { basename, resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { filterRecordLines } from '../../record/events.ts';
-import { locateRecord } from '../../record/folder.ts';
-import { readRecord, createInvalidRecordError } from '../../record/read.ts';
+import { filterRecordLines } from '../../../record/events.ts';
+import { locateRecord } from '../../../record/folder.ts';
+import { readRecord, createInvalidRecordError } from '../../../record/read.ts';
 import { didRotationLeaveNoValidShares } from '../../rotation/attempt-state.ts';
-import type { KeyRotationKind } from '../../rotation/rotation-api.ts';
-import { loadRoster } from '../../roster/roster.ts';
-import { type Roster, countShares } from '../../roster/schema.ts';
+import type { KeyRotationKind } from '../../../ceremony-protocol/operations/rotation-api.ts';
+import { loadRoster } from '../../../ceremony-protocol/roster/roster.ts';
+import { type Roster, countShares } from '../../../ceremony-protocol/roster/schema.ts';
 import { readFileChunks } from '../../snapshot/inspect.ts';
 import { isSnapshotRestored, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
-import type { RecoverScript } from './script.ts';
+import type { RecoverScript } from '../../../ceremony-protocol/scripts/recover.ts';
 
 const PURPOSES: readonly KeyRotationKind[] = ['rotate-root-key', 'rotate-recovery-key'];
 

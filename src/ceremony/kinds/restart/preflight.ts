@@ -3,15 +3,15 @@ import { compareVersions, isVersionOlderThan } from '../../../vault/cluster/serv
 import type { PolicyRule } from '../../../vault/setup/resource.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
-import { withPeerSession } from '../../cluster/active-node.ts';
+import { withPeerSession } from '../../../ceremony-protocol/cluster/active-node.ts';
 import {
   detectKeyRotationKind,
   checkEnoughCustodiansHaveSshKeys,
   runRotationPreflight,
 } from '../../rotation/preflight.ts';
 import { checkSealCanEncrypt } from '../../rotation/check-seal-can-encrypt.ts';
-import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
-import { isSameRelease, type RestartScript } from './script.ts';
+import { type PeerStatus, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
+import { isSameRelease, type RestartScript } from '../../../ceremony-protocol/scripts/restart.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 /** Runs all checks that are possible before the first peer is stopped. Changes nothing. */

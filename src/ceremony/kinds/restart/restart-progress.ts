@@ -1,6 +1,6 @@
 import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 
 /* The checks by which a resumed restart knows how far it got. */
 

@@ -10,16 +10,25 @@ import {
 } from '../../cluster/raft-quorum-checks.ts';
 import { isFailedCheckOverridden, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../cluster/active-node.ts';
+import {
+  requireActivePeer,
+  waitForActivePeer,
+  withActivePeerSession,
+} from '../../../ceremony-protocol/cluster/active-node.ts';
 import { acquireAndRecordLock } from '../../cluster/ceremony-lock-steps.ts';
 import { isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { checkSealCanEncrypt } from '../../rotation/check-seal-can-encrypt.ts';
-import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
+import {
+  isPeerUnsealed,
+  type PeerStatus,
+  fetchClusterStatus,
+  fetchPeerStatus,
+} from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { unsealRestartedPeer, diagnoseRestartedPeer } from './unseal-restarted-peer.ts';
 import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './restart-progress.ts';
 import { verifyUnsealShares } from './verify-shares.ts';
-import { isSameRelease, type RestartScript } from './script.ts';
+import { isSameRelease, type RestartScript } from '../../../ceremony-protocol/scripts/restart.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 import { pollUntil } from '../../../core/retry.ts';
 

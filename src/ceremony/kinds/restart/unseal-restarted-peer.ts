@@ -5,10 +5,10 @@ import { CATCH_UP_TIMEOUT_MS, waitForReplication } from '../../cluster/raft-quor
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
-import { tryFetchSealStatus } from '../../cluster/peer-status.ts';
+import { tryFetchSealStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import { type PreRestartState, recordPeerRestarted } from './restart-progress.ts';
-import { isSameRelease, type RestartScript } from './script.ts';
+import { isSameRelease, type RestartScript } from '../../../ceremony-protocol/scripts/restart.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;

@@ -6,7 +6,7 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
 import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer, withPeerSession } from '../../cluster/active-node.ts';
+import { requireActivePeer, withPeerSession } from '../../../ceremony-protocol/cluster/active-node.ts';
 import {
   withLockReleaseOnError,
   holdsCeremonyLock,
@@ -14,7 +14,7 @@ import {
   acquireAndRecordLock,
 } from '../../cluster/ceremony-lock-steps.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
-import { findRecordedChecks, filterRecordLines } from '../../record/events.ts';
+import { findRecordedChecks, filterRecordLines } from '../../../record/events.ts';
 import { takeCeremonySnapshot } from '../../rotation/pre-rotation-snapshot.ts';
 import { RAFT_VOTERS_CHECK_CODE } from '../../rotation/raft-voters.ts';
 import { describeUnresponsivePeer } from '../../snapshot/wait-for-restore.ts';
@@ -28,7 +28,7 @@ import { inspectSnapshot, readFileChunks } from '../../snapshot/inspect.ts';
 import { createSnapshotManifest, MANIFEST_SUFFIX, renderSnapshotManifest } from '../../snapshot/manifest.ts';
 import { TEMPORARY_SERVER_CHECK_CODE, withSnapshotOnTemporaryServer } from '../../snapshot/recovery-mode.ts';
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
-import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
 import { readCeremonyLockTimestamp } from '../restore/read-ceremony-lock-time.ts';
 import {
@@ -40,7 +40,7 @@ import {
 } from '../restore/snapshot-restore-plan.ts';
 import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './rejoin-peers.ts';
 import { needsForcedRestore } from './preflight.ts';
-import type { RestoreSnapshotScript } from './script.ts';
+import type { RestoreSnapshotScript } from '../../../ceremony-protocol/scripts/restore-snapshot.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
 
 /*

@@ -13,9 +13,9 @@ import type { SnapshotFile } from '../../snapshot/load.ts';
 import { checkOldClusterStopped } from '../../snapshot/check-original-cluster-stopped.ts';
 import { checkCanStartTemporaryServer } from '../../snapshot/recovery-mode.ts';
 import { FORCE_RESTORE_API_PATH } from '../../snapshot/upload.ts';
-import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
+import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { selectRestorePeer } from '../restore/snapshot-restore-plan.ts';
-import type { RestoreSnapshotScript } from './script.ts';
+import type { RestoreSnapshotScript } from '../../../ceremony-protocol/scripts/restore-snapshot.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 

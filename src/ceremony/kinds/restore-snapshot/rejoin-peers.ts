@@ -5,7 +5,7 @@ import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import { promptUntilManualStepVerified, requestPeerRestart } from '../../cluster/manual-restart.ts';
 import { waitForReplication } from '../../cluster/raft-quorum-checks.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
 import { formatThresholdAndShareCount, hasSameThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares } from '../../snapshot/collect-snapshot-shares.ts';
 import {
@@ -14,7 +14,7 @@ import {
   type PeerStatus,
   tryFetchSealStatus,
   fetchPeerStatuses,
-} from '../../cluster/peer-status.ts';
+} from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { prefixWithPeerName } from '../../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';

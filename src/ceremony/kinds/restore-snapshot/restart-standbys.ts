@@ -3,20 +3,16 @@ import { isVersionOlderThan } from '../../../vault/cluster/server-product.ts';
 import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
 import { assertQuorumWithoutPeer } from '../../cluster/raft-quorum-checks.ts';
-import {
-  type CeremonyCluster,
-  type CeremonyContext,
-  overrideCeremonyContext,
-  type CeremonyStep,
-} from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
-import { filterRecordLines } from '../../record/events.ts';
+import { filterRecordLines } from '../../../record/events.ts';
 import { collectSnapshotShares } from '../../snapshot/collect-snapshot-shares.ts';
 import { unsealRestartedPeer } from '../restart/unseal-restarted-peer.ts';
 import { isPeerRestarted, recordPeerStopping } from '../restart/restart-progress.ts';
-import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../restart/script.ts';
+import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../../../ceremony-protocol/scripts/restart.ts';
 import { type SnapshotRestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/snapshot-restore-plan.ts';
+import type { CeremonyCluster } from '../../../ceremony-protocol/cluster/cluster-access.ts';
 
 /**
  * Reports whether standbys must be restarted after an in-place restore. Since 2.5, OpenBao standbys serve reads, and

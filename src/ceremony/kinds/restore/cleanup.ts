@@ -3,10 +3,10 @@ import { formatCount } from '../../../core/text-layout.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
-import { saveRosterInRecordFolder } from '../../roster/save.ts';
+import { saveRosterInRecordFolder } from '../../engine/save-roster.ts';
 import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';

@@ -2,7 +2,7 @@ import { isRecord } from '../../../vault/responses/field-reader.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { requireSuccessStatus } from '../../../vault/cluster/peer-session.ts';
-import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../ceremony-protocol/cluster/ceremony-lock-location.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
 

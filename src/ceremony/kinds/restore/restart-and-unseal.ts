@@ -2,8 +2,8 @@ import { QuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer, waitForActivePeer } from '../../cluster/active-node.ts';
-import { findRecordedChecks } from '../../record/events.ts';
+import { requireActivePeer, waitForActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
 import { restartAndAwaitAutoUnseal } from '../../rotation/wait-for-auto-unseal.ts';
 import {
   formatThresholdAndShareCount,
@@ -12,7 +12,7 @@ import {
 } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/collect-snapshot-shares.ts';
 import { chooseTemporaryShareCount } from '../../snapshot/init-before-restore.ts';
-import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
+import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import { selectRestorePeer, recordRestoreResult, type SnapshotRestorePlan } from './snapshot-restore-plan.ts';

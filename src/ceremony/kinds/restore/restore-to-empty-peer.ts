@@ -3,8 +3,8 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
 import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
-import { filterRecordLines } from '../../record/events.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
+import { filterRecordLines } from '../../../record/events.ts';
 import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
   type TemporaryCluster,
@@ -12,7 +12,12 @@ import {
   chooseTemporaryShareCount,
 } from '../../snapshot/init-before-restore.ts';
 import { FORCE_RESTORE_API_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
-import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import {
+  type PeerStatus,
+  fetchClusterStatus,
+  fetchPeerStatus,
+  fetchPeerStatuses,
+} from '../../../ceremony-protocol/cluster/peer-status.ts';
 import {
   selectRestorePeer,
   isSnapshotRestored,

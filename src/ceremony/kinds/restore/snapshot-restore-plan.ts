@@ -3,8 +3,8 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../../quorum/share-set.ts';
-import { findRecordedChecks } from '../../record/events.ts';
-import type { Roster } from '../../roster/schema.ts';
+import { findRecordedChecks } from '../../../record/events.ts';
+import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
 import type { ThresholdAndShareCount } from '../../snapshot/inspect.ts';
 
 export interface SnapshotToRestore {

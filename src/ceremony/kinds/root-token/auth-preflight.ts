@@ -3,10 +3,10 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
-import { FAILOVER_ERROR_CODES, withPeerSession } from '../../cluster/active-node.ts';
+import { FAILOVER_ERROR_CODES, withPeerSession } from '../../../ceremony-protocol/cluster/active-node.ts';
 import { readCeremonyLock } from '../../cluster/ceremony-lock.ts';
 import { diffPlanAgainstServer } from '../../plan/diff-against-server.ts';
-import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
+import type { RootTokenPlan } from '../../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import {
   explainEnablingUnauthenticatedAccess,
   findUnauthenticatedSession,

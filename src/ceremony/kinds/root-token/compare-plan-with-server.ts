@@ -4,7 +4,7 @@ import type { PreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { isPlanActionDone } from '../../plan/apply-root-token-plan.ts';
 import { diffPlanAgainstServer } from '../../plan/diff-against-server.ts';
-import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
+import type { RootTokenPlan } from '../../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { isErrorFinding } from '../../../core/diagnostic-finding.ts';
 
 /**

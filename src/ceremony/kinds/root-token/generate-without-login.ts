@@ -4,7 +4,7 @@ import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import type { SharePromptOptions } from '../../shares/share-prompt.ts';
 import { isFailedCheckOverridden } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../../engine/ceremony-kind.ts';
-import { requireActivePeer } from '../../cluster/active-node.ts';
+import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-node.ts';
 import {
   releaseAndRecordLock,
   acquireAndRecordLock,
@@ -12,10 +12,10 @@ import {
 } from '../../cluster/ceremony-lock-steps.ts';
 import { readCeremonyLock, isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { applyRootTokenPlan, isRootTokenPlanApplied } from '../../plan/apply-root-token-plan.ts';
-import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
+import type { RootTokenPlan } from '../../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { getStartedKeyOperationNonce } from '../../quorum/start-rekey-or-generate-root.ts';
-import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
-import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
+import { recordAuditHmacs } from '../../../record/audit/audit-hmacs.ts';
+import { findRecordedChecks, type RecordLine } from '../../../record/events.ts';
 import {
   revokeUnexpectedRootTokens,
   revokeRootToken,

@@ -2,9 +2,9 @@ import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { withPeerSession } from '../../cluster/active-node.ts';
+import { withPeerSession } from '../../../ceremony-protocol/cluster/active-node.ts';
 import { testAutoUnsealEncryption } from '../../rotation/check-seal-can-encrypt.ts';
-import type { PeerStatus } from '../../cluster/peer-status.ts';
+import type { PeerStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 
 const OVERRIDE_COMMAND = 'quorate seal --without-quorum';
 const MULTI_HSM_HINT =

@@ -9,7 +9,7 @@ import {
   tryFetchSealStatus,
   fetchClusterStatus,
   fetchPeerStatus,
-} from '../../cluster/peer-status.ts';
+} from '../../../ceremony-protocol/cluster/peer-status.ts';
 
 /** Vault seals only the active node, so an election follows each seal. With Raft's defaults, one takes up to 10 s. */
 const VAULT_SEAL_TIMEOUT_MS = 30_000;

@@ -1,6 +1,6 @@
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import type { UnsealFailure } from '../../unseal/peer-unseal-state.ts';
 
 /** Unseals the sealed peers of one cluster or namespace. */

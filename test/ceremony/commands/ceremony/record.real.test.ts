@@ -2,10 +2,10 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { command as report } from '../../../../src/ceremony/commands/ceremony/report.ts';
-import { command as sign } from '../../../../src/ceremony/commands/ceremony/sign.ts';
-import { command as verify } from '../../../../src/ceremony/commands/ceremony/verify.ts';
-import { makeSignedFolder } from '../../record/signed-folder.ts';
+import { command as report } from '../../../../src/record/commands/report.ts';
+import { command as sign } from '../../../../src/custodian/commands/sign-record.ts';
+import { command as verify } from '../../../../src/record/commands/verify.ts';
+import { makeSignedFolder } from '../../../record/signed-folder.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import type { CommandContext } from '../../../../src/cli/command-context.ts';
 import { capture } from './context.ts';

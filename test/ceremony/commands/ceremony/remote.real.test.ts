@@ -61,7 +61,7 @@ describe('an unseal', () => {
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
     const { parseCustodianReceipt, CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
-      await import('../../../../src/ceremony/remote/custodian-receipt.ts');
+      await import('../../../../src/ceremony-protocol/messages/custodian-receipt.ts');
     const { sshKeygen } = await (
       await import('../../../../src/core/programs/external-programs.ts')
     ).loadExternalPrograms(process.env);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { installNewRoster } from '../../../../src/ceremony/commands/ceremony/update-custodian-roster-file.ts';
 import type { LoadedCeremonyScript } from '../../../../src/ceremony/engine/load-ceremony-script.ts';
-import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
+import { renderRoster } from '../../../../src/ceremony-protocol/roster/roster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { rosterOf } from '../../../support/quorum-ceremony.ts';

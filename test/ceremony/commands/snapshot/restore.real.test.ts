@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadRoster, renderRoster } from '../../../../src/ceremony/roster/roster.ts';
+import { loadRoster, renderRoster } from '../../../../src/ceremony-protocol/roster/roster.ts';
 import type { ThrowawayCluster } from '../../../../src/local-cluster/cluster.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';

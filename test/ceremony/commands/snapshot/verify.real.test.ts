@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { findRecordedChecks } from '../../../../src/ceremony/record/events.ts';
+import { findRecordedChecks } from '../../../../src/record/events.ts';
 import { keyService } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster } from '../../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
+import type { RecordLine } from '../../../../src/record/events.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../../../src/cli/connect-cluster.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { CEREMONY_POLICY, initScriptText, prepareCeremony, type TestCeremony } from '../../../support/ceremony.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
+import type { RecordEvent } from '../../../../src/record/events.ts';
 import { wasBreakGlassTestInterrupted } from '../../../../src/ceremony/kinds/init/verify-break-glass-access.ts';
 
 const ROTATION = { purpose: 'rotate-root-key', path: 'sys/rekey/init' } as const;

@@ -1,9 +1,9 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import * as activeNode from '../../../../src/ceremony/cluster/active-node.ts';
+import * as activeNode from '../../../../src/ceremony-protocol/cluster/active-node.ts';
 import * as ceremonyLock from '../../../../src/ceremony/cluster/ceremony-lock.ts';
 import { migrateSealCeremony } from '../../../../src/ceremony/kinds/migrate-seal.ts';
 import type { MigrateSealScript } from '../../../../src/ceremony/kinds/migrate-seal/script.ts';
-import { findRecordedChecks, type RecordLine } from '../../../../src/ceremony/record/events.ts';
+import { findRecordedChecks, type RecordLine } from '../../../../src/record/events.ts';
 import * as staleOperations from '../../../../src/ceremony/rotation/cancel-stale-rekey-or-generate-root.ts';
 import * as replication from '../../../../src/ceremony/rotation/wait-for-replication.ts';
 import * as clusterId from '../../../../src/ceremony/unseal/verify-cluster-id.ts';

@@ -7,7 +7,7 @@ import {
   fetchMigrationStatus,
   MIGRATION_STAGE_CHECK_CODE,
 } from '../../../../src/ceremony/kinds/migrate-seal/migration-status.ts';
-import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
+import type { RecordLine } from '../../../../src/record/events.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 import type { Peer } from '../../../../src/vault/cluster/peer.ts';
 

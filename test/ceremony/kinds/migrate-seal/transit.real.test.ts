@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Roster } from '../../../../src/ceremony/roster/schema.ts';
+import type { Roster } from '../../../../src/ceremony-protocol/roster/schema.ts';
 import { type KeyService, keyService, transitSeal } from '../../../support/auto-seal.ts';
 import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../../../support/cluster.ts';

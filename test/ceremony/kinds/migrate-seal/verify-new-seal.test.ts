@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import type { MigrateSealScript } from '../../../../src/ceremony/kinds/migrate-seal/script.ts';
 import { verifyNewSealStep } from '../../../../src/ceremony/kinds/migrate-seal/steps.ts';
-import { findRecordedChecks } from '../../../../src/ceremony/record/events.ts';
+import { findRecordedChecks } from '../../../../src/record/events.ts';
 import * as unsealing from '../../../../src/ceremony/unseal/unseal-peers.ts';
 import { fakeRun, type FakeRun } from '../../quorum/fakes.ts';
 

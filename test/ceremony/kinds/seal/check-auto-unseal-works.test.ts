@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { assertAutoUnsealWorks } from '../../../../src/ceremony/kinds/seal/check-auto-unseal-works.ts';
-import type { PeerStatus } from '../../../../src/ceremony/cluster/peer-status.ts';
+import type { PeerStatus } from '../../../../src/ceremony-protocol/cluster/peer-status.ts';
 import type { PeerSession } from '../../../../src/vault/cluster/peer.ts';
 import { fakeRun } from '../../quorum/fakes.ts';
 

@@ -1,0 +1,27 @@
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { formatRelativePath } from '../../../core/text-layout.ts';
+import type { ShareSubmissionJournal } from '../../joining/share-submission-journal.ts';
+import {
+  formatPeerResponsesToSubmittedShare,
+  type CustodianReceiptBody,
+} from '../../../ceremony-protocol/messages/custodian-receipt.ts';
+
+/** Prints a receipt for the custodian to deliver. */
+export function showCustodianReceipt(
+  context: CommandContext,
+  journal: ShareSubmissionJournal,
+  body: CustodianReceiptBody,
+  line: string,
+): void {
+  const { ceremony, step, custodian, said } = body;
+  const file = formatRelativePath(context.cwd, journal.file);
+  context.output.result({ ceremony, step, custodian, said, receipt: file, line }, () => [
+    '',
+    ...formatPeerResponsesToSubmittedShare(body).map((text) => `  ${text}`),
+    '',
+    `Send this receipt to the administrator, as the file ${file}`,
+    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the MPC node can decrypt your part of the passphrase.'}`,
+    '',
+    line,
+  ]);
+}
