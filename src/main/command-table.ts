@@ -194,6 +194,14 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         summary: 'Write a share to a file for printing',
         load: () => import('../custodian/commands/paper.ts'),
       },
+      'passphrase': {
+        summary: "Change your custodian key's passphrase",
+        load: () => import('../custodian/commands/passphrase.ts'),
+      },
+      'recover': {
+        summary: 'Replace a lost key, using the paper copy of your share',
+        load: () => import('../custodian/commands/recover.ts'),
+      },
       'enroll': {
         summary: "Add your existing share to a cluster's roster",
         load: () => import('../custodian/commands/enroll.ts'),
@@ -209,6 +217,10 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       'verify': {
         summary: "Verify a roster's signatures",
         load: () => import('../custodian/commands/verify.ts'),
+      },
+      'verify-record': {
+        summary: 'Check a record against the receipts that you signed',
+        load: () => import('../custodian/commands/verify-record.ts'),
       },
     },
   },

@@ -56,6 +56,9 @@ const operation = v.picklist(['rotation', 'drill', 'root-token']);
 /** The quorate version that wrote the record. `build` is `source` if it ran from the source tree. */
 const quorateVersion = v.strictObject({ version: line, build: v.union([digest, v.literal('source')]) });
 
+/** Where a session's custodians entered their shares. Absent in the records of earlier versions. */
+const shareEntry = v.optional(v.picklist(['local', 'remote']));
+
 const EVENTS = {
   'ceremony.opened': v.strictObject({
     id: line,
@@ -69,8 +72,9 @@ const EVENTS = {
     scriptFile: v.optional(addressOrPath),
     quorate: quorateVersion,
     place: v.optional(freeText),
+    shareEntry,
   }),
-  'ceremony.resumed': v.strictObject({ from: digest, quorate: quorateVersion }),
+  'ceremony.resumed': v.strictObject({ from: digest, quorate: quorateVersion, shareEntry }),
   'participant': v.strictObject({
     step,
     role: v.picklist(['administrator', 'custodian', 'witness', 'scribe', 'auditor']),

@@ -95,11 +95,14 @@ export function parseChecksums(text: string): ParsedChecksums {
 }
 
 const RECEIPT_INSTRUCTIONS = `
-6. Custodians who were not in the room handed over receipts. This must print Good for each, with the key that
-   the record has for its file; whose key that is, you know from YOUR_SIGNERS:
+6. Remote custodians signed receipts. This prints Good and the custodian's name for each, and BROKEN for a
+   receipt that saw another beginning of the record:
 
 for file in receipts/*.json; do
-  ssh-keygen -Y check-novalidate -n quorate-receipt -s "$file.sig" < "$file"
+  name=$(basename "$file" .json)
+  ssh-keygen -Y verify -f "$YOUR_SIGNERS" -I "\${name#*-}" -n quorate-receipt -s "$file.sig" < "$file"
+  head=$(sed -n 's/.*"head":"\\(sha256:[0-9a-f]*\\)".*/\\1/p' "$file")
+  [ -z "$head" ] || grep -qF "\\"prev\\":\\"$head\\"" record.jsonl || echo "BROKEN: $file"
 done
 `;
 
@@ -158,7 +161,7 @@ if [ -n "$broken" ]; then echo "BROKEN at line $broken"; else echo "head $prev";
 
 3. The people signed this record. YOUR_SIGNERS is YOUR file, saved as UTF-8 without a byte order mark
    (quorate takes others as well, ssh-keygen does not), one line a person, in the form
-   NAME namespaces="quorate-record,quorate-dissent" KEYTYPE KEY  (ssh-keygen(1), ALLOWED SIGNERS).
+   NAME namespaces="quorate-*" KEYTYPE KEY  (ssh-keygen(1), ALLOWED SIGNERS).
    Each must print Good and the name of the file:
 
 for file in signatures/*.sig; do
@@ -166,6 +169,10 @@ for file in signatures/*.sig; do
   case $name in *.dissent) continue ;; esac
   ssh-keygen -Y verify -f "$YOUR_SIGNERS" -I "$name" -n quorate-record -s "$file" < record.jsonl
 done
+
+   Compare the record's participants, and those who signed, with the people in your own copy of the script:
+
+grep '"event":"participant"' record.jsonl | sed 's/.*"name":"\\([^"]*\\)".*"role":"\\([a-z]*\\)".*/\\2: \\1/'
 
    Who took part, and what their signature is called:
 

@@ -115,3 +115,15 @@ function formatClause(names: readonly string[], write: (names: string, verb: 'is
 function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
 }
+
+/** States whether the administrator's machine could have seen the custodians' shares. */
+export function describeShareEntry(lines: readonly RecordLine[]): string {
+  const sessions = filterRecordLines(lines, 'ceremony.opened', 'ceremony.resumed').map(({ shareEntry }) => shareEntry);
+  if (filterRecordLines(lines, 'share.accepted').some(({ expected }) => expected['receipt'] !== true))
+    return "Shares were entered on the administrator's machine, which could have kept them.";
+  if (sessions.every((one) => one === 'remote'))
+    return "No share was entered on the administrator's machine: the custodians used their own.";
+  return sessions.includes('local')
+    ? "Any share that the ceremony needed could be entered on the administrator's machine; it submitted none to the cluster."
+    : "The record shows no share that was submitted from the administrator's machine.";
+}

@@ -3,7 +3,7 @@ import { canonicalJson, sha256 } from './line-format.ts';
 import { listParticipants, toSignatureFileBaseName } from './participants.ts';
 import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
 import { renderChecksTable, groupChecksByPhase } from './report-check-results.ts';
-import { summariseCeremony } from './report-summary.ts';
+import { summariseCeremony, describeShareEntry } from './report-summary.ts';
 import {
   renderHtmlCode,
   renderDefinitionList,
@@ -45,7 +45,7 @@ export function renderCeremonyReport(lines: readonly RecordLine[]): string {
   const body = safeHtml`${banner}
     <p class="soft">Record of a key ceremony</p>
     <h1>${opened.title}</h1>
-    <div class="summary">${summariseCeremony(lines).map((sentence) => safeHtml`<p>${sentence}</p> `)}</div>
+    <div class="summary">${[...summariseCeremony(lines), describeShareEntry(lines)].map((sentence) => safeHtml`<p>${sentence}</p> `)}</div>
     ${renderHeader(lines)} ${renderHtmlSection('Exceptions', renderExceptions(lines))} ${renderHtmlSection('Participants', renderParticipantsTable(lines))}
     ${renderHtmlSection('Opening checks', renderChecksTable(checks.opening))}
     ${renderHtmlSection('What happened', renderSteps(lines))}

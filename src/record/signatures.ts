@@ -17,6 +17,9 @@ export const RECORD_SSH_SIGNATURE_NAMESPACE = 'quorate-record';
 /** SSH signature namespace for a statement of dissent, so that its signature can never pass as a record's signature. */
 export const DISSENT_SIGNATURE_NAMESPACE = 'quorate-dissent';
 
+/** The SSH signature namespace of receipts, which keeps their signatures from passing for a record's or a roster's. */
+export const CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE = 'quorate-receipt';
+
 const DISSENT_STATEMENT = 'I took part in this ceremony and do not agree with its record.';
 
 const dissentSchema = v.strictObject({

@@ -16,6 +16,8 @@ const SUBJECTS = {
   'outputs': 'outputs',
   'signatures': 'signatures',
   'roles': 'roles',
+  'script': 'script',
+  'receipts': 'receipts',
   'audit-log': 'audit log',
 } as const;
 

@@ -24,6 +24,10 @@ import { type ParsedRecord, readRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
 import { type ParticipantSignatureResult, verifyRecordSignatures } from './verify-signers.ts';
 import { digestToPgpWords, matchesDigestAsHexOrWords } from './pgp-word-list.ts';
+import { filterRecordLines } from './events.ts';
+import { describeShareEntry } from './report-summary.ts';
+import { type TrustedCustodianKey, verifyReceipts } from './verify-receipts.ts';
+import { verifyRecordedScript } from './verify-script.ts';
 
 /** A verification in the JSON output of `ceremony verify`. */
 export type RecordVerificationJson = Omit<RecordVerification, 'findings'> & {
@@ -60,6 +64,12 @@ export interface RecordVerificationOptions {
   readonly allowedSigners?: string | undefined;
   /** The verifier's own list of revoked keys (a KRL, or public keys). */
   readonly revokedKeys?: string | undefined;
+  /** The custodians' keys in the verifier's own rosters. */
+  readonly rosterKeys?: readonly TrustedCustodianKey[];
+  /** The text of the verifier's own copy of the script. */
+  readonly reviewedScript?: string | undefined;
+  /** The verifier's build. The pages that the same build wrote must be exactly as it renders them. */
+  readonly build?: string;
   /** Roles that must have at least one participant, and whose participants must all have signed. */
   readonly require?: readonly ParticipantRole[];
   /** The final hash that the participants wrote down, as hexadecimal digits or words. */
@@ -83,7 +93,14 @@ export async function verifyRecordFolder(options: RecordVerificationOptions): Pr
   const findings = [
     ...checkRecordIntegrity(record),
     ...checkFinalHash(record, options.head),
-    ...(await checkOutputs(place, record)),
+    ...(await checkOutputs(place, record, options.build)),
+    ...(await verifyRecordedScript(place.folder, record.lines, options.reviewedScript)),
+    ...(await verifyReceipts({
+      ...options,
+      folder: place.folder,
+      lines: record.lines,
+      rosterKeys: options.rosterKeys ?? [],
+    })),
   ];
   const signatures = await verifyRecordSignatures({
     folder: join(place.folder, SIGNATURES_FOLDER),
@@ -94,7 +111,11 @@ export async function verifyRecordFolder(options: RecordVerificationOptions): Pr
     sshKeygen: options.sshKeygen,
     signal: options.signal,
   });
-  findings.push(...signatures.findings, ...checkRequiredRoles(options, people, signatures.signers));
+  findings.push(
+    ...signatures.findings,
+    ...checkRequiredRoles(options, people, signatures.signers),
+    ...checkIndependentSigners(record, signatures.signers),
+  );
   return {
     ok: findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
     rehearsal: record.lines.some(({ mode }) => mode === 'REHEARSAL'),
@@ -133,6 +154,7 @@ function checkRecordIntegrity(record: ParsedRecord): RecordVerificationFinding[]
       ),
     );
   }
+  if (record.lines.length > 0) findings.push(verificationFinding('record', 'note', describeShareEntry(record.lines)));
   return findings;
 }
 
@@ -149,7 +171,11 @@ function checkFinalHash(record: ParsedRecord, head: string | undefined): RecordV
       ];
 }
 
-async function checkOutputs(location: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
+async function checkOutputs(
+  location: RecordLocation,
+  record: ParsedRecord,
+  build: string | undefined,
+): Promise<RecordVerificationFinding[]> {
   const findings: RecordVerificationFinding[] = [];
   const fail = (text: string, line?: number): void => {
     findings.push(verificationFinding('outputs', 'error', text, line));
@@ -182,15 +208,16 @@ async function checkOutputs(location: RecordLocation, record: ParsedRecord): Pro
   }
   const differs = async (name: string, render: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
     present.includes(name) && (await tryReadText(join(location.folder, name))) !== render(record.lines);
+  const sessions = filterRecordLines(record.lines, 'ceremony.opened', 'ceremony.resumed');
+  const isOwnBuild = build !== 'source' && sessions.every(({ quorate }) => quorate.build === build);
+  const reportEdit = (name: string, alternative: string): void => {
+    if (isOwnBuild) fail(`${name} was edited`);
+    else note(`${name} was written by another version of quorate, or edited: ${alternative} instead`);
+  };
   if (record.faults.length === 0) {
-    if (await differs(REPORT_FILE, renderCeremonyReport)) {
-      note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
-    }
-    if (record.closed && (await differs(VERIFY_INSTRUCTIONS_FILE, renderVerifyInstructions))) {
-      note(
-        `${VERIFY_INSTRUCTIONS_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`,
-      );
-    }
+    if (await differs(REPORT_FILE, renderCeremonyReport)) reportEdit(REPORT_FILE, 'read `ceremony report`');
+    if (record.closed && (await differs(VERIFY_INSTRUCTIONS_FILE, renderVerifyInstructions)))
+      reportEdit(VERIFY_INSTRUCTIONS_FILE, 'use the commands in the manual');
   }
   if (findings.every(({ severity }) => severity !== 'error')) {
     findings.unshift(
@@ -228,7 +255,42 @@ function checkRequiredRoles(
   return findings;
 }
 
-async function assertOutsideRecord(folder: string, keys: string): Promise<void> {
+/** A record that one person has signed proves nothing against that person. */
+function checkIndependentSigners(
+  { lines }: ParsedRecord,
+  signers: readonly ParticipantSignatureResult[],
+): RecordVerificationFinding[] {
+  const signed = signers.filter(({ signature }) => signature === 'signed');
+  const administratorKeys = signed.flatMap(({ roles, key }) => (roles.includes('administrator') ? [key] : []));
+  const ownWitness = signed.find(({ roles, key }) => roles.includes('witness') && administratorKeys.includes(key));
+  if (ownWitness !== undefined)
+    return [
+      verificationFinding('roles', 'error', `the witness ${ownWitness.name} signed with the administrator's key`),
+    ];
+  const [only] = signed;
+  if (only === undefined || signed.some(({ key }) => key !== only.key)) return [];
+  const isCurrentFormat = filterRecordLines(lines, 'ceremony.opened').some(
+    ({ shareEntry }) => shareEntry !== undefined,
+  );
+  const others = signers.filter(
+    ({ name, roles }) =>
+      name !== only.name &&
+      (roles.includes('witness') || filterRecordLines(lines, 'receipt').some(({ who }) => who === name)),
+  );
+  const message = `only ${only.name} has signed, and could have written this record alone`;
+  return isCurrentFormat && others.length > 0
+    ? [
+        verificationFinding(
+          'roles',
+          'unchecked',
+          `${message}: ask ${others.map(({ name }) => name).join(' or ')} to sign it`,
+        ),
+      ]
+    : [verificationFinding('roles', 'note', message)];
+}
+
+/** @throws QuorateError `usage` if the file of keys is in the folder, whose author could have written it. */
+export async function assertOutsideRecord(folder: string, keys: string): Promise<void> {
   await readFileWithLimit(keys);
   const [keysPath, folderPath] = await Promise.all([realpath(keys), realpath(folder)]);
   if (keysPath.startsWith(folderPath + sep)) {

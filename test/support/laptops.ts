@@ -113,8 +113,15 @@ export async function wordsOn(terminal: TestTerminal): Promise<string> {
   return ([...screen.matchAll(WORDS)].at(-1)?.[1] ?? '').split(/\s+/).slice(0, 12).join(' ');
 }
 
+/** Confirms the words, and accepts the script that a shortcut such as `quorate drill` has generated. */
+export async function confirmWordsAndScript(terminal: TestTerminal, desk: TestTerminal): Promise<void> {
+  await confirmWords(terminal, desk);
+  await terminal.waitFor(asks('The script above is NOT one of your reviewed files'));
+  terminal.enter('y');
+}
+
 /** Compares the words of both terminals, as on the telephone, and confirms them. */
-export async function confirmWords(terminal: TestTerminal, desk: TestTerminal): Promise<void> {
+async function confirmWords(terminal: TestTerminal, desk: TestTerminal): Promise<void> {
   await terminal.waitFor(asks('Does the administrator read the same words'));
   expect(await wordsOn(terminal)).toBe(await wordsOn(desk));
   terminal.enter('y');
@@ -141,11 +148,13 @@ export async function attend(terminal: TestTerminal, laptop: Laptop, desk: TestT
     if (question.startsWith('? ') && lines.length > answered) {
       answered = lines.length;
       const heading = lines.findLastIndex((line) => line.startsWith('Step '));
-      expect(lines.length - Math.max(heading, 0), screen).toBeLessThanOrEqual(ROWS);
+      // An unreviewed script is shown in full, above the overview.
+      const scriptEnd = lines.findLastIndex((line) => line.startsWith('  | '));
+      expect(lines.length - Math.max(heading, scriptEnd, 0), screen).toBeLessThanOrEqual(ROWS);
       prompts.push(question);
       if (question.includes('same words')) await confirmWords(terminal, desk);
       else if (question.startsWith('? Passphrase of')) terminal.enter(laptop.passphrase);
-      else if (/^\? Send (it|both)\?/.test(question)) terminal.enter('y');
+      else if (/^\? (Send it\?|The script above is NOT)/.test(question)) terminal.enter('y');
       else throw new Error(`unexpected question:\n${screen}`);
     }
     await terminal.change(100);

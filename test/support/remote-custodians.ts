@@ -19,6 +19,9 @@ import { ceremonyToken } from './quorum.ts';
 import type { TestTerminal } from './terminal.ts';
 import { asks, typeQuorate } from './typing.ts';
 import { waitUntil } from './wait.ts';
+import { parseRemoteScript } from '../../src/ceremony-protocol/scripts/remote-scripts.ts';
+import { changesAccess } from '../../src/custodian/decision/decide-share-use.ts';
+import { abbreviateScriptHash } from '../../src/custodian/decision/require-share-use.ts';
 
 /** An administrator and custodians who are not in one room: each has a folder, a quorate.yaml and keys of their own. */
 
@@ -66,12 +69,15 @@ export async function layApart(live: LiveCluster, { seal = 'shamir', inside }: L
   const [desk, handover] = [join(base, 'desk'), join(base, 'desk', 'handover')];
   await mkdir(handover, { recursive: true });
   const crew = await madeUpCustodians('Alice', 'Bo', 'Cleo');
+  await mkdir(join(desk, 'keys'));
+  for (const { name, pgpFile } of crew) await cp(pgpFile, join(desk, 'keys', `${name}.asc`));
   const cluster = inside === undefined ? CLUSTER : `${CLUSTER}/${inside.path}`;
   const clusterId = inside === undefined ? {} : { clusterId: inside.id };
   const plain = { ...rosterOf(live.shares, { cluster, ...clusterId, threshold: live.threshold }), seal };
   const shares = plain.shares.map((one, index) => ({
     ...one,
     holder: crew[index]?.name ?? '',
+    pgp: crew[index]?.fingerprint ?? '',
     ssh: crew[index]?.sshFingerprint ?? '',
   }));
   const roster = { ...plain, shares };
@@ -213,7 +219,10 @@ function saidBy(
   args: readonly string[],
 ): readonly string[] {
   const isNamed = invitation.task.give === 'proof' || args.includes('--share-file');
-  return ['--words', words, ...(isNamed ? [] : ['--share-file', shareFile]), ...args];
+  const accepted = changesAccess(parseRemoteScript(invitation.script))
+    ? ['--accept-script', abbreviateScriptHash(invitation)]
+    : [];
+  return ['--words', words, ...accepted, ...(isNamed ? [] : ['--share-file', shareFile]), ...args];
 }
 
 /** Joins as `tryToJoin`, and gives. @returns the receipt's file. */

@@ -27,6 +27,8 @@ const statusSchema = v.strictObject({
   refused: v.array(v.strictObject({ digest: v.string(), code: v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/)) })),
   /** The roster that a completed ceremony has put into effect. */
   roster: v.optional(rosterSchema),
+  /** A completed ceremony's record, for the custodians to check and sign. */
+  record: v.optional(v.string()),
 });
 
 export type CeremonyStatusMessage = v.InferOutput<typeof statusSchema>;

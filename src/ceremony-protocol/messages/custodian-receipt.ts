@@ -16,9 +16,6 @@ import { custodianTaskSchema } from './custodian-task.ts';
  * in the roster.
  */
 
-/** The SSH signature namespace of receipts, which keeps their signatures from passing for a record's or a roster's. */
-export const CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE = 'quorate-receipt';
-
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const freeText = v.pipe(
@@ -59,6 +56,12 @@ const receiptBodySchema = v.strictObject({
   fingerprint: digest,
   time: v.pipe(v.string(), v.isoTimestamp()),
   said: v.pipe(v.array(peerResponseSchema), v.minLength(1)),
+  /** The invitation's `head`. This and the next two fields are absent if the invitation has none. */
+  head: v.optional(digest),
+  /** Whether the script was among the custodian's reviewed files, was accepted in `join`, or neither. */
+  review: v.optional(v.picklist(['reviewed', 'accepted', 'unreviewed'])),
+  /** Whether the custodian's `join` stays until the end, to sign the record. */
+  signsRecord: v.optional(v.boolean()),
   /** From the response to a rotation's last share: the new shares, as OpenPGP messages to the new custodians. */
   issued: v.optional(
     v.strictObject({

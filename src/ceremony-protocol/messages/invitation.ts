@@ -46,6 +46,9 @@ const invitation = v.strictObject({
   generation: v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(1))),
   /** Armoured OpenPGP messages, each with one custodian's ticket. */
   tickets: v.optional(v.array(v.strictObject({ holder: personNameSchema, ciphertext: v.string() }))),
+  /** The hash of the record's last line. Each receipt signs it. Absent, like `expires`, in earlier versions. */
+  head: v.optional(v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/))),
+  expires: v.optional(v.pipe(v.string(), v.isoTimestamp())),
   /** Absent in invitations from versions whose `join` handled only one step. */
   session: v.optional(ceremonySessionSignatureSchema),
 });
@@ -133,3 +136,9 @@ export function matchesVerificationWords(input: string, value: CeremonyInvitatio
 export function hashCeremonyScriptInInvitation(value: Pick<CeremonyInvitation, 'script'>): string {
   return sha256(value.script);
 }
+
+/** The administrator replaces an invitation that is still open after half of this time. */
+export const INVITATION_LIFETIME_MS = 24 * 60 * 60 * 1000;
+
+export const hasInvitationExpired = ({ expires }: CeremonyInvitation, now = Date.now()): boolean =>
+  expires !== undefined && now > Date.parse(expires);

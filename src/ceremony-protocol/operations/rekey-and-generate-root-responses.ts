@@ -21,6 +21,9 @@ export interface RekeyOrGenerateRootStatus {
   readonly progress: number;
   /** The number of shares needed to complete the operation. */
   readonly required: number;
+  /** The fingerprints of the OpenPGP keys to which the new shares are encrypted, in upper case. */
+  readonly recipients: readonly string[];
+  readonly requiresVerification: boolean;
   /** Set once enough current shares were submitted and the new shares await verification. */
   readonly verificationNonce: string;
 }
@@ -55,6 +58,8 @@ export function parseRekeyOrGenerateRootStatus(response: VaultResponse): RekeyOr
     progress: toInteger(data['progress']),
     // A verification requires the new threshold.
     required: toInteger(data['required'] ?? data['t']),
+    recipients: toTextList(data['pgp_fingerprints']).map((one) => one.toUpperCase()),
+    requiresVerification: data['verification_required'] === true,
     verificationNonce: toText(data['verification_nonce']),
   };
 }

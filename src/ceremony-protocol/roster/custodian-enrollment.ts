@@ -151,6 +151,6 @@ function createConflictError(existing: RosterEntry, claimed: RosterEntry): Quora
       ? `${claimed.holder} is already in the roster with a different share or fingerprint`
       : `${existing.holder} and ${claimed.holder} enrolled shares with the same x-coordinate, ${claimed.x}`;
   return new QuorateError('share-duplicate', message, {
-    hint: 'Enrolling a share twice gives it two different fingerprints. Keep the first enrollment, or remove its entry from the roster.',
+    hint: 'Enrolling a share twice gives it two different fingerprints. Keep the first enrollment. A custodian with new keys gets them into the roster by a rotation: see quorate help custodian recover.',
   });
 }

@@ -118,3 +118,7 @@ export function canReplaceRoster(next: Roster, current: Roster): boolean {
 export function getLastShareVerificationTime({ shares }: Roster): number {
   return Math.max(0, ...shares.map((one) => Date.parse(one['proved-at'] ?? '') || 0));
 }
+
+export function findRosterEntryByCustodian(roster: Roster | undefined, holder: string): RosterEntry | undefined {
+  return roster?.shares.find((entry) => entry.holder === holder);
+}

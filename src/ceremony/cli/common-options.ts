@@ -1,5 +1,4 @@
 import { resolve } from 'node:path';
-import type { CeremonyEnvironment } from '../engine/engine.ts';
 import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
@@ -14,13 +13,6 @@ export async function createCeremonyDependencies(context: CommandContext): Promi
     discardedKey: () => openpgp.discardedKey(),
     encryptToKey: (plaintext, key) => openpgp.encryptToKey(plaintext, key),
   };
-}
-
-/** Returns quorate's version and build hash, for ceremony records. */
-export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quorate']> {
-  const { version, readBuildHash } = await import('../../core/package-info.ts');
-  const build = readBuildHash();
-  return { version, build: build === 'source' ? build : `sha256:${build}` };
 }
 
 export const acceptFailedCheckOptions = {

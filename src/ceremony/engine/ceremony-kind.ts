@@ -82,6 +82,8 @@ export type PreflightContext = Pick<
 export interface RemoteCustodianRequirements {
   /** Whether a threshold of the roster's holders signs receipts. */
   readonly usesRoster: boolean;
+  /** Whether a drill encrypts its test shares to the roster's holders. */
+  readonly runsDrill?: boolean;
   /** The operation that their shares are submitted to; absent if they only unseal. */
   readonly operation?: ProductSpecificEndpointName;
 }

@@ -123,6 +123,7 @@ async function createRecordAndRun(
       scriptFile: options.scriptFile,
       quorate: environment.quorate,
       place: script.place,
+      shareEntry: getShareEntry(environment),
       ...readShareCounts(script),
     });
     for (const event of listParticipantEvents(script, environment)) await recorder.append(event);
@@ -168,7 +169,12 @@ async function reopenRecordAndRun(
       if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
       return buildOutcome(folder, recorder);
     }
-    await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: environment.quorate });
+    await recorder.append({
+      event: 'ceremony.resumed',
+      from: recorder.last,
+      quorate: environment.quorate,
+      shareEntry: getShareEntry(environment),
+    });
     const expected = listParticipantEvents(loaded.script, environment);
     for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
     return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, environment, recorder, folder));
@@ -354,8 +360,12 @@ function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): Ceremo
 /** Lists the output files that the record refers to. */
 function listOutputFiles(recorder: CeremonyRecorder): readonly string[] {
   const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
-  return [CEREMONY_SCRIPT_FILE, ...new Set(files)];
+  const signatures = filterRecordLines(recorder.lines, 'receipt').map(({ file }) => `${file}.sig`);
+  return [CEREMONY_SCRIPT_FILE, ...new Set(files), ...signatures];
 }
+
+const getShareEntry = ({ remote }: CeremonyEnvironment): 'local' | 'remote' =>
+  remote === undefined ? 'local' : 'remote';
 
 function readShareCounts(script: LoadedCeremonyScript['script']): { shares?: number; threshold?: number } {
   const { shares, threshold } = script as { shares?: unknown; threshold?: unknown };

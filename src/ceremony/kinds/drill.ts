@@ -22,6 +22,7 @@ export const drillCeremony: CeremonyKind<DrillScript> = {
   preflight: (_script, run) => runRotationPreflight(run, { takesEffect: false }),
   remoteNeeds: (_script, seal) => ({
     usesRoster: true,
+    runsDrill: true,
     operation: seal?.recoverySeal === true ? 'rotate-recovery-key' : 'rotate-root-key',
   }),
   steps: () => [

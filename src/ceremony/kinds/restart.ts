@@ -18,7 +18,7 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
   preflight: runRestartPreflight,
   // A drill verifies the shares.
   remoteNeeds: (_script, seal) =>
-    seal?.type === 'shamir' ? { usesRoster: true, operation: 'rotate-root-key' } : undefined,
+    seal?.type === 'shamir' ? { usesRoster: true, runsDrill: true, operation: 'rotate-root-key' } : undefined,
 
   steps(script): readonly CeremonyStep[] {
     const rolling = new RollingRestart(script);

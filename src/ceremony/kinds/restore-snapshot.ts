@@ -44,7 +44,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
   // A drill verifies the shares before standbys are restarted. The applicable roster depends on the snapshot.
   remoteNeeds: (script, seal, cluster) =>
     script['in-place'] && seal?.type === 'shamir' && needsStandbyRestart(seal, cluster)
-      ? { usesRoster: false, operation: 'rotate-root-key' }
+      ? { usesRoster: false, runsDrill: true, operation: 'rotate-root-key' }
       : undefined,
 
   steps(script): readonly CeremonyStep[] {

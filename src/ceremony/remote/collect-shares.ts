@@ -7,7 +7,11 @@ import {
   isReceiptForEarlierInvitation,
   type AuthorisedReceiptSigner,
 } from './verify-custodian-receipt.ts';
-import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import {
+  type CeremonyInvitation,
+  hasInvitationExpired,
+  INVITATION_LIFETIME_MS,
+} from '../../ceremony-protocol/messages/invitation.ts';
 import { createCeremonyInvitation, recordTokensIssuedAfterInvitation } from './create-invitation.ts';
 import {
   saveReceiptReceivedAfterStep,
@@ -26,6 +30,8 @@ import {
   isRequestToJoinShareQueue,
   ShareSubmissionQueue,
 } from '../../ceremony-protocol/messages/share-submission-queue.ts';
+import type { Custodian } from '../../ceremony-protocol/scripts/common-fields.ts';
+import { loadScriptCustodians } from './custodian-token-encryption-keys.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** The delay before a receipt is reported missing. A receipt arrives later than its share. */
@@ -85,21 +91,19 @@ export async function collectRemoteShares(
   remote: RemoteCustodians,
   options: RemoteCollectionOptions,
 ): Promise<RemoteCollectionResult> {
-  const signers = options.signers ?? listReceiptSigners(options.set);
-  const invitation = await createCeremonyInvitation(run, remote, options, signers);
-  const receipts: ReceiptCollection = {
-    held: await loadEarlierReceipts(run, invitation),
-    refused: [],
-    turns: new ShareSubmissionQueue(
-      invitation,
-      signers.map(({ holder }) => holder),
-    ),
-  };
-  await remote.invite(invitation, describeProgress('collecting', receipts));
-  try {
-    return await collectReceipts(run, remote, invitation, { ...options, signers }, receipts);
-  } finally {
-    await remote.report(describeProgress('working', receipts));
+  const signers = options.signers ?? listReceiptSigners(options.set, await loadScriptCustodians(run));
+  for (let held: CustodianReceiptBody[] | undefined; ;) {
+    const invitation = await createCeremonyInvitation(run, remote, options, signers);
+    held ??= await loadEarlierReceipts(run, invitation);
+    const holders = signers.map(({ holder }) => holder);
+    const receipts: ReceiptCollection = { held, refused: [], turns: new ShareSubmissionQueue(invitation, holders) };
+    await remote.invite(invitation, describeProgress('collecting', receipts));
+    try {
+      const result = await collectReceipts(run, remote, invitation, { ...options, signers }, receipts);
+      if (result !== 'expiring') return result;
+    } finally {
+      await remote.report(describeProgress('working', receipts));
+    }
   }
 }
 
@@ -124,7 +128,7 @@ async function collectReceipts(
   invitation: CeremonyInvitation,
   options: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
   receipts: ReceiptCollection,
-): Promise<RemoteCollectionResult> {
+): Promise<RemoteCollectionResult | 'expiring'> {
   const { held, turns } = receipts;
   let [maxCounted, reportedCount, lastProgressAt, overAt] = [0, 0, Date.now(), 0];
   let resetAt: number | undefined;
@@ -157,6 +161,7 @@ async function collectReceipts(
       reportedCount = counted;
       reportMissingReceipts(run, { counted, needed, missing, peers, over });
     }
+    if (!over && hasInvitationExpired(invitation, Date.now() + INVITATION_LIFETIME_MS / 2)) return 'expiring';
     const answered = held.map(({ custodian }) => custodian);
     if (!over && turns.grant(answered, needed - submitted))
       await remote.report(describeProgress('collecting', receipts));
@@ -200,7 +205,10 @@ function reportsWrongShares({ said }: CustodianReceiptBody): boolean {
 }
 
 /** Lists the holders of the shares, with the SSH key and share fingerprint that their receipts must match. */
-function listReceiptSigners({ roster, name }: ShareSet): readonly AuthorisedReceiptSigner[] {
+function listReceiptSigners(
+  { roster, name }: ShareSet,
+  custodians: readonly Custodian[],
+): readonly AuthorisedReceiptSigner[] {
   if (roster === undefined) {
     throw new QuorateError(
       'roster-invalid',
@@ -213,6 +221,7 @@ function listReceiptSigners({ roster, name }: ShareSet): readonly AuthorisedRece
   return roster.shares.map(({ holder, ssh, x, fingerprint }) => ({
     holder,
     ssh,
+    newSsh: custodians.find((one) => one.name === holder)?.ssh?.fingerprint,
     share: { x, fingerprint: `sha256:${fingerprint.sha256}` },
   }));
 }
@@ -238,9 +247,9 @@ async function processReceipt(
       );
       return;
     }
-    const { ssh = '' } = verifyCustodianReceipt(run, invitation, signers, held, receipt, key);
+    verifyCustodianReceipt(run, invitation, signers, held, receipt, key);
     await admit?.(receipt.body);
-    await saveCustodianReceipt(run, receipt, ssh);
+    await saveCustodianReceipt(run, receipt, key ?? '');
     held.push(receipt.body);
     run.people.say(`  receipt of ${who}: ${formatPeerResponsesToSubmittedShare(receipt.body).join('; ')}`);
   } catch (error) {

@@ -13,7 +13,7 @@ import {
   getCeremonyOpenedEvent,
 } from '../../record/events.ts';
 import { findAdministrator } from '../../record/participants.ts';
-import { CEREMONY_SCRIPT_FILE } from '../../record/folder.ts';
+import { CEREMONY_SCRIPT_FILE, RECORD_FILE } from '../../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
@@ -22,11 +22,13 @@ import {
   type CeremonyInvitation,
   hashCeremonyInvitation,
   normaliseCeremonyInvitation,
+  INVITATION_LIFETIME_MS,
 } from '../../ceremony-protocol/messages/invitation.ts';
 import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto-issue-custodian-tokens.ts';
 import { getRequestedKeyOperationKind, type CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
+import { readRecord } from '../../record/read.ts';
 
 const REVOCATIONS_CHECK = 'tickets-revoked';
 /** The caveat about tickets that the record and its report contain. */
@@ -77,7 +79,9 @@ export async function createCeremonyInvitation(
   }: { readonly task: CustodianTask; readonly set: ShareSet; readonly generation?: number | undefined },
   signers: readonly AuthorisedReceiptSigner[],
 ): Promise<CeremonyInvitation> {
-  const holdersWithoutKey = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
+  const holdersWithoutKey = signers
+    .filter(({ ssh, newSsh }) => (ssh ?? newSsh) === undefined)
+    .map(({ holder }) => holder);
   if (holdersWithoutKey.length === signers.length) {
     throw new QuorateError(
       'roster-invalid',
@@ -111,6 +115,8 @@ export async function createCeremonyInvitation(
     ...omitUndefined({ roster: set.roster }),
     rehearsal: ceremony.includes('-rehearsal-'),
     ...omitUndefined({ generation, tickets: remote.tickets?.tickets }),
+    head: (await readRecord(join(run.folder, RECORD_FILE))).head,
+    expires: new Date(Date.now() + INVITATION_LIFETIME_MS).toISOString(),
   };
   const invitation = remote.key.sign('invitation', normaliseCeremonyInvitation(draft));
   const { give, nonce } = task;

@@ -17,6 +17,9 @@ import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 /** Twice the largest number of shares: a folder may also hold an SSH key for each custodian. */
 const MAX_FILES_PER_FOLDER = 512;
 
+export const ADD_PUBLIC_KEYS_HINT =
+  "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The custodian roster must list each key's fingerprint, under pgp.";
+
 type KeySearchContext = Pick<CeremonyContext, 'cluster' | 'roster' | 'scriptFolder' | 'tools'>;
 
 const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodianSchema), []) });
@@ -28,11 +31,13 @@ const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodia
 export async function loadCustodianTokenEncryptionKeys(
   run: KeySearchContext & Pick<CeremonyContext, 'folder'>,
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
-  const file = join(run.folder, CEREMONY_SCRIPT_FILE);
-  return findCustodianTokenEncryptionKeys(
-    run,
-    parseYamlDocument(await readTextFile(file), scriptCustodians, { file }).custodians,
-  );
+  return findCustodianTokenEncryptionKeys(run, await loadScriptCustodians(run));
+}
+
+/** Reads the custodians from the record's copy of the script. */
+export async function loadScriptCustodians({ folder }: Pick<CeremonyContext, 'folder'>): Promise<readonly Custodian[]> {
+  const file = join(folder, CEREMONY_SCRIPT_FILE);
+  return parseYamlDocument(await readTextFile(file), scriptCustodians, { file }).custodians;
 }
 
 /**

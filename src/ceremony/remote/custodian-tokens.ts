@@ -105,7 +105,11 @@ function buildTicketRules(
         renderSubmitRule(`${operation}/update`, task.nonce, update),
       ];
     case 'verification':
-      return [...statusRules, renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false })];
+      return [
+        ...statusRules,
+        renderReadRule(`${operation}/init`),
+        renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false }),
+      ];
     case 'root-token':
       return [
         ...statusRules,

@@ -1,8 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
 import {
   type CeremonyInvitation,
@@ -19,12 +17,16 @@ import { writeExchangeFolderFile } from '../../ceremony-protocol/messages/shared
 import {
   renderCeremonyStatusMessage,
   buildCeremonyStatusFileName,
+  type CeremonyStatusMessage,
 } from '../../ceremony-protocol/messages/ceremony-status-message.ts';
 
 /** A running `join` polls the mailbox every second. */
 const MIN_END_ACK_WAIT_MS = 2500;
 const MAX_END_ACK_WAIT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
+
+/** The parts of the final status that a completed ceremony adds. */
+export type CeremonyResult = Pick<CeremonyStatusMessage, 'roster' | 'record'>;
 
 interface BroadcastOptions extends Pick<CeremonyContext, 'cluster' | 'login'> {
   readonly folder: string;
@@ -49,8 +51,9 @@ export class CeremonyInvitationPublisher {
     this.#options = options;
   }
 
-  get hasInvited(): boolean {
-    return this.#invitation !== undefined;
+  /** The ceremony's ID, once an invitation was published. */
+  get ceremony(): string | undefined {
+    return this.#invitation?.ceremony;
   }
 
   get isInMailbox(): boolean {
@@ -73,7 +76,7 @@ export class CeremonyInvitationPublisher {
   }
 
   /** Publishes the status. Never fails: a custodian who misses it is asked to deliver the receipt manually. */
-  async report(progress: CeremonyInvitationProgress, roster?: Roster): Promise<void> {
+  async report(progress: CeremonyInvitationProgress & CeremonyResult): Promise<void> {
     const invitation = this.#invitation;
     if (invitation?.session === undefined) return;
     for (const name of progress.received) this.#participants.add(name);
@@ -83,7 +86,6 @@ export class CeremonyInvitationPublisher {
       ceremony,
       invitation: session.sequence,
       ...progress,
-      ...omitUndefined({ roster }),
     };
     const line = renderCeremonyStatusMessage(this.#key.sign('status', status));
     await writeExchangeFolderFile(this.#options.folder, buildCeremonyStatusFileName(ceremony), line).catch(
@@ -99,11 +101,8 @@ export class CeremonyInvitationPublisher {
     return this.#receipts.shift();
   }
 
-  /**
-   * Publishes the final status, gives the custodians time to read it while their tickets work, and empties the mailbox.
-   */
-  async close(state: 'complete' | 'stopped', roster?: Roster): Promise<void> {
-    await this.report({ state, received: [], turns: [], refused: [] }, roster);
+  /** Gives the custodians time to read the final status while their tickets work, and empties the mailbox. */
+  async close(state: 'complete' | 'stopped'): Promise<void> {
     const key = this.#invitation?.session?.key;
     if (key === undefined || !this.isInMailbox) return;
     const start = Date.now();

@@ -13,21 +13,20 @@ import {
   listCeremonyScriptCustodians,
 } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
-import { findCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
+import { findCustodianTokenEncryptionKeys, ADD_PUBLIC_KEYS_HINT } from './custodian-token-encryption-keys.ts';
 import {
   CUSTODIAN_TOKEN_SETUP_HINT,
   findCustodianTokenRoleProblem,
   type CustodianTokenSetupProblem,
 } from './custodian-token-role-check.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
+import { checkDrillKeys, findDrillKeys } from './drill-keys.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
 const SSH_KEYS_CHECK_CODE = 'ssh-keys';
 export const CUSTODIAN_TOKENS_CHECK_CODE = 'tickets';
 
-const ADD_KEYS_HINT =
-  "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The custodian roster must list each key's fingerprint, under pgp.";
 const MANUAL_TICKETS_HINT =
   'Each custodian needs their own credentials, or a ticket (temporary Vault token) from `quorate custodian ticket`.';
 
@@ -52,12 +51,14 @@ export async function checkRemoteCustodianPrerequisites(
   const needs = kind.remoteNeeds(script, statuses.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
   if (needs === undefined) return [];
   const custodians = listCeremonyScriptCustodians(script);
-  const signingFindings = findings.some(({ code }) => code === SSH_KEYS_CHECK_CODE)
+  const sshFindings = findings.some(({ code }) => code === SSH_KEYS_CHECK_CODE)
     ? []
     : [
         ...(needs.usesRoster ? checkHolders(run, findings) : []),
         ...(custodians.length > 0 ? checkNewCustodiansHaveSshKeys(run, custodians) : []),
       ];
+  const needsDrillKeys = needs.runsDrill === true && run.roster !== undefined;
+  const signingFindings = [...sshFindings, ...(needsDrillKeys ? [checkDrillKeys(run, await findDrillKeys(run))] : [])];
   if (run.cluster.namespace !== undefined) {
     const problem =
       "a namespace accepts shares only with a Vault token, and quorate issues custodians' tokens automatically only for ceremonies of the whole cluster";
@@ -133,7 +134,7 @@ async function checkTickets(
   const eligibleCount = candidates.filter(({ holder }) => keys.has(holder)).length;
   const keyProblem = {
     problem: `${eligibleCount} of the ${threshold} required custodians can get a ticket (Vault token)${missing}`,
-    fix: ADD_KEYS_HINT,
+    fix: ADD_PUBLIC_KEYS_HINT,
   };
   const problems = [
     ...(roleProblem === undefined ? [] : [roleProblem]),

@@ -13,6 +13,8 @@ export interface AuthorisedReceiptSigner {
   readonly holder: string;
   /** The fingerprint of their SSH key, `SHA256:...`. */
   readonly ssh?: string | undefined;
+  /** The key that a rotation's script gives them. It signs too, because they may have lost the other. */
+  readonly newSsh?: string | undefined;
   /** The requested share, if it is known in advance. */
   readonly share?: { readonly x: string; readonly fingerprint: string };
 }
@@ -31,7 +33,8 @@ export function verifyCustodianReceipt(
   { body }: CustodianReceipt,
   key: string | undefined,
 ): AuthorisedReceiptSigner {
-  const signer = signers.find(({ ssh }) => ssh !== undefined && ssh === key);
+  const owners = signers.filter(({ ssh, newSsh }) => key !== undefined && [ssh, newSsh].includes(key));
+  const signer = owners.find(({ holder }) => holder === body.custodian) ?? owners[0];
   if (key === undefined || signer?.holder !== body.custodian) {
     const signerName = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
     throw new QuorateError(
@@ -83,7 +86,10 @@ export function isReceiptForEarlierInvitation(
   if (isCurrent || !isSameCeremony || !matchesSentInvitation(run, body)) return false;
   const digest = sha256(bytes);
   if (run.events.some((one) => one.event === 'receipt' && one.digest === digest)) return false;
-  return key !== undefined && signers.some(({ holder, ssh }) => ssh === key && holder === body.custodian);
+  return (
+    key !== undefined &&
+    signers.some(({ holder, ssh, newSsh }) => [ssh, newSsh].includes(key) && holder === body.custodian)
+  );
 }
 
 /** Reports whether the receipt's invitation details match those recorded when the invitation was sent. */

@@ -29,7 +29,7 @@ const LOOKUP_ACCESSOR_PATH = endpointPath('tokenLookupAccessor');
  * overlooked.
  */
 export async function listRootTokens(session: PeerSession, signal?: AbortSignal): Promise<readonly RootTokenInfo[]> {
-  const accessors = await listAccessors(session);
+  const accessors = await listTokenAccessors(session);
   const tokens: RootTokenInfo[] = [];
   for (let start = 0; start < accessors.length; start += MAX_CONCURRENT_LOOKUPS) {
     const batch = await Promise.all(
@@ -41,7 +41,7 @@ export async function listRootTokens(session: PeerSession, signal?: AbortSignal)
 }
 
 /** Uses GET with `list=true`, which both products treat as LIST: not every proxy supports the LIST method. */
-async function listAccessors(session: PeerSession): Promise<readonly string[]> {
+export async function listTokenAccessors(session: PeerSession): Promise<readonly string[]> {
   const path = listPath('tokenAccessors');
   const response = await session.request('GET', path, undefined, { query: { list: 'true' } });
   const { keys } = getResponseData(response);
@@ -157,7 +157,7 @@ export async function revokeByAccessor(run: CeremonyContext, session: PeerSessio
   } catch (error) {
     if (!isNoResponseError(error)) throw error;
   }
-  const remaining = await listAccessors(session);
+  const remaining = await listTokenAccessors(session);
   if (remaining.includes(accessor)) {
     throw new QuorateError(
       'server-error',

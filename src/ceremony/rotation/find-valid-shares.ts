@@ -125,7 +125,7 @@ async function hasNewSealConfig(
 }
 
 async function testShareSet(run: CeremonyContext, plan: RotationPlan, set: ShareSet): Promise<boolean> {
-  const { opens } = await runShareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
+  const { opens } = await runShareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true, plan });
   run.people.say(`  ${set.name}: ${opens ? 'valid' : 'refused'}`);
   await run.record({
     event: 'check',

@@ -95,6 +95,7 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
   try {
     ({ opens } = await runShareDrill(run, plan.purpose, getCurrentShareSet(run, 'the old shares'), {
       refusalIsAnswer: true,
+      plan,
     }));
   } catch (error) {
     // Once the servers have accepted the old shares, only a drill that rejects them is sufficient.

@@ -40,7 +40,7 @@ export function createTestNewSharesStep(plan: RotationPlan): CeremonyStep {
     who: 'custodians',
     done: isNewKeyVerified,
     async run(run) {
-      const { givers } = await runShareDrill(run, plan.purpose, getNewShareSet(run, plan));
+      const { givers } = await runShareDrill(run, plan.purpose, getNewShareSet(run, plan), { plan });
       await recordNewKeyVerified(run, `the server accepted the new shares of ${givers.join(', ')} in a drill`);
     },
   };

@@ -53,6 +53,7 @@ async function sealAndUnsealNamespace(run: CeremonyContext, plan: RotationPlan, 
         });
       }
       const { opens } = await runShareDrill(withReplayedShares(run, shares), plan.purpose, set, {
+        plan,
         refusalIsAnswer: true,
       });
       if (!opens) {

@@ -1,12 +1,12 @@
 import { basename, resolve } from 'node:path';
-import * as v from 'valibot';
+import type * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { loadRoster } from '../../ceremony-protocol/roster/roster.ts';
 import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
-import { SNAPSHOT_SCRIPT_FIELDS } from '../../ceremony-protocol/scripts/common-fields.ts';
+import type { SNAPSHOT_SCRIPT_FIELDS } from '../../ceremony-protocol/scripts/common-fields.ts';
 import { findSnapshotRoster } from './find-custodian-roster.ts';
 import { formatThresholdAndShareCount, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';

@@ -144,6 +144,35 @@ export async function unlockCustodianKey(
   };
 }
 
+/**
+ * Returns the key file protected by another passphrase.
+ * @returns undefined for a wrong passphrase. @throws QuorateError `key-unusable`.
+ */
+export async function changeCustodianKeyPassphrase(
+  keyFile: Uint8Array,
+  passphrase: Secret,
+  chooseNew: () => Promise<Secret>,
+): Promise<string | undefined> {
+  const privateKey = await readSecretKey(keyFile);
+  const key = await decryptKey({ privateKey, passphrase: passphrase.exposeText() }).catch(() => undefined);
+  if (key === undefined) return undefined;
+  let newPassphrase: Secret | undefined;
+  try {
+    newPassphrase = await chooseNew();
+    const armoured = (
+      await encryptKey({ privateKey: key, passphrase: newPassphrase.exposeText(), config: STRONGEST_S2K })
+    ).armor();
+    // The old file is replaced only by one that has been unlocked.
+    const unlocked = await unlockCustodianKey(Buffer.from(armoured), newPassphrase);
+    if (unlocked === undefined) throw new QuorateError('bug', 'the new passphrase does not unlock the key');
+    unlocked.wipe();
+    return armoured;
+  } finally {
+    newPassphrase?.wipe();
+    wipeKey(key);
+  }
+}
+
 /** The PKCS #8 encoding of an Ed25519 key, up to its 32-byte seed (RFC 8410, section 7). */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 

@@ -159,7 +159,7 @@ async function unlockWithPassphrase(
     if (triesLeft > 1) context.output.say('  Wrong passphrase. Try again.');
   }
   throw new QuorateError('key-unusable', 'wrong passphrase for the custodian key', {
-    hint: 'Give the passphrase that you chose at `quorate custodian init`. Wrong tries do not lock the key.',
+    hint: 'Give the passphrase that you chose at `quorate custodian init`. Wrong tries do not lock the key. If you have forgotten it, run `quorate custodian recover`.',
   });
 }
 

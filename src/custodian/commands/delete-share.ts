@@ -1,10 +1,10 @@
 import { selectStoredShare } from '../store/choose-share.ts';
 import type { StoredShareState } from '../store/share-state.ts';
-import { deleteCustodianShare } from '../store/share-store.ts';
+import { deleteCustodianShare, matchesRosterEntry } from '../store/share-store.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
-import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
+import { describeStoredShare, loadShareInventory, loadReviewedRosters } from './stored-shares.ts';
 
 const DELETION_WARNINGS: Readonly<Record<StoredShareState, string>> = {
   live: 'The cluster currently uses this share. If fewer than a threshold of shares remain, the cluster is lost.',
@@ -32,8 +32,14 @@ export const command = defineCommand({
     const { output, prompts } = context;
     const share = selectStoredShare(await loadShareInventory(context), { id });
     const { cluster, generation, holder, state } = share;
-    const mayBeLive = state !== 'old' && state !== 'void';
-    output.warn(`${describeStoredShare(share)}. ${DELETION_WARNINGS[state]}`);
+    // Until the new roster is reviewed, only the administrator says that this share was replaced.
+    const isReviewedAsLive = (await loadReviewedRosters(context)).some(({ shares }) =>
+      matchesRosterEntry(share, shares),
+    );
+    const mayBeLive = isReviewedAsLive || (state !== 'old' && state !== 'void');
+    output.warn(
+      `${describeStoredShare(share)}. ${DELETION_WARNINGS[isReviewedAsLive && state !== 'live' ? 'unknown' : state]}`,
+    );
     if (values.yes === true) {
       if (mayBeLive && values['even-if-live'] !== true) {
         throw new QuorateError('usage', '--yes does not delete a share that the cluster may still use', {

@@ -37,6 +37,10 @@ export const command = defineCommand({
       value: 'WORDS',
       description: 'the verification words that the administrator reads aloud; implies --once',
     },
+    'accept-script': {
+      value: 'HASH',
+      description: 'accept the script with this hash, which is not among your reviewed scripts; implies --once',
+    },
     'receipt': {
       value: 'FILE',
       description: 'write your signed receipt for this ceremony step to this file; implies --once',
@@ -67,8 +71,8 @@ export const command = defineCommand({
       'share-fd': toList(values['share-fd']),
     });
     const toPath = (name: string | undefined): string | undefined => name && resolve(context.cwd, name);
-    const { words, receipt, keep } = values;
-    const isScripted = [words, receipt, keep, values['share-fd']].some((value) => value !== undefined);
+    const { words, receipt, keep, 'accept-script': acceptScript } = values;
+    const isScripted = [words, receipt, keep, acceptScript, values['share-fd']].some((value) => value !== undefined);
     await joinCeremony(context, {
       path: toPath(file),
       once: values.once === true || isScripted || context.output.format !== 'table' || !context.prompts.interactive,
@@ -79,6 +83,7 @@ export const command = defineCommand({
       keep: toPath(keep),
       source,
       words,
+      acceptScript,
     });
     return undefined;
   },

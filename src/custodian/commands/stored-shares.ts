@@ -48,7 +48,7 @@ export function parseShareGenerationOption(text: string | undefined): number | u
 }
 
 /** Loads all rosters in quorate.yaml. No cluster has the empty name, so all are returned in `otherRosters`. */
-const loadReviewedRosters = async (context: CommandContext): Promise<readonly Roster[]> =>
+export const loadReviewedRosters = async (context: CommandContext): Promise<readonly Roster[]> =>
   (await loadRosters(context, '')).otherRosters;
 
 export async function loadShareInventory(context: CommandContext): Promise<ShareInventory> {

@@ -1,9 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type ShareRosterMatch, validateShareAgainstRoster } from '../../ceremony-protocol/roster/validate-share.ts';
-import { parseRoster, renderRoster } from '../../ceremony-protocol/roster/roster.ts';
+import { parseRoster, renderRoster, findRosterEntryByCustodian } from '../../ceremony-protocol/roster/roster.ts';
 import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import { fingerprintShare, type Share } from '../../ceremony-protocol/shares/share.ts';
-import { hashCeremonyInvitation, hashCeremonyScriptInInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import {
+  hashCeremonyInvitation,
+  hashCeremonyScriptInInvitation,
+  type CeremonyInvitation,
+} from '../../ceremony-protocol/messages/invitation.ts';
 import type { CustodianReceiptBody } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
 import type { ShareSubmissionResponses } from './submit-share.ts';
@@ -40,6 +43,7 @@ export function validateInvitationRoster(
     throw new QuorateError(
       'roster-invalid',
       'the ceremony invitation has no custodian roster (list of share fingerprints) to check shares against',
+      { hint: 'Ask the administrator to set roster in quorate.yaml, and to resume the ceremony.' },
     );
   if (
     ownRoster?.generation === roster.generation &&
@@ -73,31 +77,15 @@ function haveIdenticalShares(one: Roster, other: Roster): boolean {
   );
 }
 
-/**
- * Checks that the roster lists the share for this custodian.
- * @throws QuorateError as `validateShareAgainstRoster`, before anything is sent.
- */
-export function validateOwnShare(
-  { custodian }: InvitationContext,
-  share: Share,
-  roster: Roster,
-  others: readonly Roster[],
-): ShareRosterMatch & { readonly fingerprint: string } {
-  const match = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
-  if (match.fingerprint === undefined)
-    throw new QuorateError('bug', 'a share in the custodian roster has no fingerprint');
-  return { ...match, fingerprint: match.fingerprint };
-}
-
 /** Builds the receipt body for a share that was submitted or checked locally. */
 export function buildShareSubmissionReceipt(
-  context: Pick<InvitationContext, 'invitation' | 'custodian'>,
+  context: Pick<InvitationContext, 'invitation' | 'custodian' | 'review' | 'signsRecord'>,
   x: string,
   fingerprint: string,
   responses: ShareSubmissionResponses,
 ): CustodianReceiptBody {
-  const { invitation, custodian } = context;
-  const { ceremony, step, task, round } = invitation;
+  const { invitation, custodian, review, signsRecord } = context;
+  const { ceremony, step, task, round, head } = invitation;
   return {
     receipt: 1,
     ceremony,
@@ -111,6 +99,8 @@ export function buildShareSubmissionReceipt(
     x,
     fingerprint: `sha256:${fingerprint}`,
     time: new Date().toISOString(),
+    // An earlier version of the administrator's quorate would reject these fields.
+    ...(head === undefined ? {} : { head, review, signsRecord }),
     ...responses,
   };
 }
@@ -127,4 +117,10 @@ export function buildShareDecryptionReceipt(
     ...buildShareSubmissionReceipt(context, share.x, fingerprint, responses),
     proof: { salt, ciphertext: sha256(message) },
   };
+}
+
+/** Reports whether the invitation requests anything from this custodian. */
+export function isCustodianInvited({ task, roster }: CeremonyInvitation, custodian: string): boolean {
+  if (task.give === 'proof') return task.messages.some(({ holder }) => holder === custodian);
+  return findRosterEntryByCustodian(roster, custodian) !== undefined;
 }

@@ -3,6 +3,7 @@ import {
   type CeremonyInvitation,
   parseCeremonyInvitation,
   computeSessionDigest,
+  hasInvitationExpired,
 } from '../../ceremony-protocol/messages/invitation.ts';
 import type { CeremonySessionSignature } from '../../ceremony-protocol/messages/session-signing-key.ts';
 import {
@@ -86,11 +87,17 @@ export class CeremonyInvitationInbox {
     return this.#newest((other) => other.ceremony === ceremony && other.session.started > session.started);
   }
 
-  /** Returns an invitation of the session that started last, unless that session has ended. */
-  running(): SignedCeremonyInvitation | undefined {
-    const newest = this.#newest(() => true);
-    const status = newest && this.status(newest);
-    return status !== undefined && isCeremonyEndMessage(status) ? undefined : newest;
+  /** Returns, for each cluster, an invitation of the session that started last, unless it has ended or expired. */
+  running(
+    clusterOf: (invitation: SignedCeremonyInvitation) => string | undefined,
+  ): readonly SignedCeremonyInvitation[] {
+    const clusters = new Map([...this.#invitations.values()].map((one) => [one, clusterOf(one)]));
+    return [...new Set(clusters.values())].flatMap((cluster) => {
+      const newest = this.#newest((one) => cluster !== undefined && clusters.get(one) === cluster);
+      if (newest === undefined || hasInvitationExpired(newest)) return [];
+      const status = this.status(newest);
+      return status !== undefined && isCeremonyEndMessage(status) ? [] : [newest];
+    });
   }
 
   #newest(matches: (invitation: SignedCeremonyInvitation) => boolean): SignedCeremonyInvitation | undefined {

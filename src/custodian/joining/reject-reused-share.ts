@@ -13,14 +13,14 @@ export async function assertShareNotAlreadyHeld(
   home: string,
   share: Share,
   { cluster, ceremony }: { readonly cluster: string; readonly ceremony: string },
-  otherRosters: readonly Roster[],
+  reviewedRosters: readonly Roster[],
 ): Promise<void> {
   const { entries } = await readCustodianShareStore(home);
   const otherShares = entries.filter((entry) => entry.cluster !== cluster || (entry.ceremony ?? ceremony) !== ceremony);
   const match =
     otherShares.find(({ fingerprints }) =>
       fingerprints.some((fingerprint) => matchesShareFingerprint(share, fingerprint)),
-    ) ?? otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
+    ) ?? reviewedRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
   if (match === undefined) return;
   const message = `the "new" share in the ceremony invitation is a share of ${match.cluster} that you already hold`;
   throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Warn the other custodians.' });

@@ -17,11 +17,13 @@ import type {
   CustodianReceiptBody,
   VaultResponseToSubmittedShare,
 } from '../../ceremony-protocol/messages/custodian-receipt.ts';
-import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
-import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
+import { StaleInvitationError } from './verify-cluster.ts';
+import type { ClusterAccess } from '../../ceremony-protocol/cluster/cluster-access.ts';
+import type { ShareUse } from '../decision/facts.ts';
 
 /** The reason in a receipt for a peer that needs no share. */
 const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
+const NO_RESPONSE_REASON = 'no response was received when the share was sent';
 
 /** The servers' responses, as a receipt contains them. */
 export type ShareSubmissionResponses = Pick<CustodianReceiptBody, 'said' | 'issued' | 'encoded'>;
@@ -34,35 +36,36 @@ interface OperationGone {
 /**
  * Submits a share directly to the servers, once, and returns their responses. Ignores the abort signal, because the
  * share may already have been counted.
+ * @param use the decision's result, which alone determines the destination.
  * @throws QuorateError `not-ready` if the operation no longer exists and nothing was counted; `outcome-unknown` if no
  * response arrived, in which case `resumeShareSubmission` can determine the outcome.
  */
 export async function submitCustodianShare(
-  context: InvitationContext,
+  access: ClusterAccess,
+  use: ShareUse,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
-  const outcome = await submitShareOnce(context, share);
+  const outcome = await submitShareOnce(access, use, share);
   if ('gone' in outcome) throw new StaleInvitationError(outcome.gone, { wasShareSent: true });
   return outcome;
 }
 
 async function submitShareOnce(
-  context: InvitationContext,
+  access: ClusterAccess,
+  use: ShareUse,
   share: Share,
 ): Promise<ShareSubmissionResponses | OperationGone> {
-  const { task } = context.invitation;
-  if (task.give === 'nothing' || task.give === 'proof' || task.give === 'backup-piece') {
-    return { said: [{ peer: 'this machine', request: 'none', answer: 'elsewhere' }] };
-  }
-  if (task.give === 'unseal') return submitToSealedPeers(context, task, share);
-  return withActivePeerSession(context, async (session) => {
-    const operation = await openServerOperation(session, task);
-    const response = await operation.give(share, task.nonce);
+  if (use.use === 'unseal') return submitToSealedPeers(access, use.peers, share);
+  if (!('nonce' in use)) return { said: [{ peer: 'this machine', request: 'none', answer: 'elsewhere' }] };
+  return withActivePeerSession(access, async (session) => {
+    const operation = await openServerOperation(session, use);
+    const response = await operation.give(share, use.nonce);
     if (response.kind === 'gone') return { gone: `the key operation on ${operation.peer} is no longer in progress` };
     if (response.kind === 'unclear' && operation.knowsShares)
       throw createUnconfirmedError(operation.peer, response.why);
-    const output = response.kind === 'complete' ? extractOperationOutput(response.made) : {};
-    return { said: [toReceiptResponse(operation, response, task.nonce)], ...output };
+    // The administrator has no use for a drill's test shares.
+    const output = response.kind === 'complete' && use.use !== 'drill' ? extractOperationOutput(response.made) : {};
+    return { said: [toReceiptResponse(operation, response, use.nonce)], ...output };
   });
 }
 
@@ -92,11 +95,10 @@ function toReceiptResponse(
 
 function openServerOperation(
   session: PeerSession,
-  task: Exclude<CustodianTask, { give: 'unseal' | 'nothing' | 'proof' | 'backup-piece' }>,
+  use: Extract<ShareUse, { nonce: string }>,
 ): Promise<RekeyOrGenerateRootClient> {
-  const { give: taskKind, nonce } = task;
-  const purpose = taskKind === 'root-token' ? 'generate-root' : task.purpose;
-  return RekeyOrGenerateRootClient.on(session, purpose, { nonce, verifies: taskKind === 'verification' });
+  const purpose = use.use === 'root-token' ? 'generate-root' : use.purpose;
+  return RekeyOrGenerateRootClient.on(session, purpose, { nonce: use.nonce, verifies: use.use === 'verification' });
 }
 
 function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omit<ShareSubmissionResponses, 'said'> {
@@ -112,42 +114,40 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
  * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while there is no active node.
  */
 export async function resumeShareSubmission(
-  context: InvitationContext,
+  access: ClusterAccess,
+  use: ShareUse,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
-  const { task } = context.invitation;
-  const why = 'no response was received when the share was sent';
-  if (task.give !== 'verification') {
-    const outcome = await submitShareOnce(context, share);
-    if ('gone' in outcome) {
-      return {
-        said: [
-          createUnclearResponse(context.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`),
-        ],
-      };
-    }
-    if (task.give !== 'unseal') return outcome;
+  if (use.use !== 'verification') {
+    const outcome = await submitShareOnce(access, use, share);
+    if ('gone' in outcome) return describeLostResponse(access, use.use);
+    if (use.use !== 'unseal') return outcome;
     // A peer that is now unsealed may have been unsealed by this share.
     return { said: outcome.said.map((one) => (one.answer === 'refused' ? { ...one, answer: 'unclear' } : one)) };
   }
-  return withActivePeerSession(context, async (session) => {
-    const operation = await openServerOperation(session, task);
+  return withActivePeerSession(access, async (session) => {
+    const operation = await openServerOperation(session, use);
     const { state, progress } = await operation.status();
     const progressField = state === 'gone' ? {} : { progress };
-    return {
-      said: [{ ...createUnclearResponse(operation.peer, operation.request, why), nonce: task.nonce, ...progressField }],
-    };
+    const response = createUnclearResponse(operation.peer, operation.request, NO_RESPONSE_REASON);
+    return { said: [{ ...response, nonce: use.nonce, ...progressField }] };
   });
 }
 
+/** Returns the responses for a share that may have been sent to an operation that has ended since. */
+export function describeLostResponse({ cluster }: ClusterAccess, request: string): ShareSubmissionResponses {
+  const why = `${NO_RESPONSE_REASON}, and the operation has ended`;
+  return { said: [createUnclearResponse(cluster.peers[0]?.name ?? '', request, why)] };
+}
+
 async function submitToSealedPeers(
-  { cluster, signal }: InvitationContext,
-  task: Extract<CustodianTask, { give: 'unseal' }>,
+  { cluster, signal }: ClusterAccess,
+  names: readonly string[],
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const peers =
     cluster.namespace === undefined
-      ? cluster.peers.filter(({ name }) => task.peers.includes(name))
+      ? cluster.peers.filter(({ name }) => names.includes(name))
       : [createActiveNodeClientForNamespace({ cluster, signal }, cluster.namespace)];
   const sealFailures: QuorateError[] = [];
   const said = await Promise.all(peers.map((peer) => unsealOne(peer, share, sealFailures)));

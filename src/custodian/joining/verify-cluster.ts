@@ -1,8 +1,11 @@
 import { QuorateError } from '../../core/errors.ts';
 import { type PeerStatus, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
-import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import { type CeremonyInvitation, hasInvitationExpired } from '../../ceremony-protocol/messages/invitation.ts';
 import type { ClusterAccess } from '../../ceremony-protocol/cluster/cluster-access.ts';
 import type { RemoteScript } from '../../ceremony-protocol/scripts/remote-scripts.ts';
+import { formatUtcMinute } from '../../core/text-layout.ts';
+import type { ScriptReview } from '../decision/facts.ts';
+import { hasCeremonyEnded } from '../store/joined-ceremonies.ts';
 
 /**
  * A received invitation, with the cluster as the custodian's own quorate.yaml describes it. Shares are sent only to
@@ -13,27 +16,9 @@ export interface InvitationContext extends ClusterAccess {
   /** The invitation's script, validated like any other. */
   readonly script: RemoteScript;
   readonly custodian: string;
-}
-
-/**
- * Returns the invitation's namespace. It must be the script's or, in a cluster's unseal, one that is unsealed
- * afterwards.
- * @throws QuorateError `invitation-invalid` for any other.
- */
-export function resolveInvitationNamespace(
-  { namespace }: CeremonyInvitation,
-  script: RemoteScript,
-  configuredNamespaces: readonly string[],
-): string | undefined {
-  if (namespace === script.namespace) return namespace;
-  const { namespaces = configuredNamespaces } = script as { readonly namespaces?: readonly string[] };
-  const isClusterUnseal = script.namespace === undefined && script.ceremony === 'unseal';
-  if (isClusterUnseal && namespace !== undefined && namespaces.includes(namespace)) return namespace;
-  throw new QuorateError(
-    'invitation-invalid',
-    `the invitation is for ${namespace === undefined ? 'the root namespace' : `the namespace ${namespace}`}, but its ceremony script is for another namespace`,
-    { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
-  );
+  readonly review: ScriptReview;
+  /** Whether this `join` stays until the end of the ceremony. */
+  readonly signsRecord: boolean;
 }
 
 /**
@@ -48,7 +33,9 @@ export async function verifyClusterMatchesInvitation({
 }: InvitationContext): Promise<readonly PeerStatus[]> {
   const expectedName = [script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (expectedName !== cluster.name) {
-    throw new QuorateError('cluster-mismatch', `the ceremony script is for ${expectedName}, not for ${cluster.name}`);
+    throw new QuorateError('cluster-mismatch', `the ceremony script is for ${expectedName}, not for ${cluster.name}`, {
+      hint: 'Do not send your share. Call the administrator.',
+    });
   }
   const statuses = await fetchPeerStatuses(cluster.peers, { signal });
   for (const { peer, seal } of statuses) {
@@ -95,4 +82,12 @@ export class StaleInvitationError extends QuorateError {
     });
     this.wasShareSent = wasShareSent;
   }
+}
+
+/** @throws StaleInvitationError if the invitation has expired, or this machine has seen its ceremony end. */
+export function assertInvitationCurrent(home: string, invitation: CeremonyInvitation): void {
+  if (hasCeremonyEnded(home, invitation.ceremony))
+    throw new StaleInvitationError(`the ceremony ${invitation.ceremony} is already complete`);
+  if (hasInvitationExpired(invitation))
+    throw new StaleInvitationError(`the invitation expired on ${formatUtcMinute(invitation.expires ?? '')} UTC`);
 }

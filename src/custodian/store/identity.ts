@@ -81,6 +81,15 @@ export async function saveCustodianIdentity(
   return addKeyFilePaths(folder, description);
 }
 
+/** Renames the identity, if there is one. It is kept, because its passphrase may yet be remembered. */
+export async function setCustodianIdentityAside(home: string): Promise<void> {
+  const folder = join(home, IDENTITY_FOLDER);
+  if (!existsSync(folder)) return;
+  await rename(folder, `${folder}.replaced-${new Date().toISOString().replaceAll(':', '')}`).catch((error: unknown) => {
+    throw toFileError(folder, error);
+  });
+}
+
 function addKeyFilePaths(folder: string, description: IdentityDescription): CustodianIdentity {
   return {
     ...description,

@@ -58,10 +58,10 @@ function evaluate(
 /** Returns the roster that is in effect; undefined when the two contradict each other. */
 function chooseRoster(reviewed: Roster, { roster: saved, markedAt }: RosterFromLastJoinedCeremony): Roster | undefined {
   if (haveCommonShare(saved.shares, reviewed.shares)) return reviewed;
-  if (haveCommonShare(saved.previous ?? [], reviewed.shares)) return saved;
-  // The reviewed roster is a later generation, or belongs to a new cluster with this name. If its shares were verified
-  // before `markedAt`, a snapshot was restored or the cluster was initialised again since.
-  return getLastShareVerificationTime(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
+  // The reviewed roster's shares were verified after the saved roster took effect: it is a later generation, or a
+  // snapshot was restored, or the cluster was initialised again.
+  if (getLastShareVerificationTime(reviewed) > Date.parse(markedAt)) return reviewed;
+  return haveCommonShare(saved.previous ?? [], reviewed.shares) ? saved : undefined;
 }
 
 function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEntry[], roster: Roster): Evaluation {

@@ -8,6 +8,7 @@ import {
   type RecordedCeremony,
 } from './requests-in-ceremony-record.ts';
 import { CLOCK_TOLERANCE_MS } from '../../vault/audit/hmacs.ts';
+import type { UnplannedRequest } from './root-token-requests.ts';
 
 /**
  * `found`: matched by nonce, or by path and time if the request has none. `unsure`: matched by time at best, because
@@ -58,6 +59,8 @@ export interface AuditCorrelation {
   readonly logs: readonly AuditLogCoverage[];
   readonly calls: readonly MatchedRequest[];
   readonly others: readonly KeyOperationOutsideCeremony[];
+  /** Set for a root token ceremony. */
+  readonly unplanned?: readonly UnplannedRequest[];
 }
 
 const formatIsoTime = (at: number): string => new Date(at).toISOString();

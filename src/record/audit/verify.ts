@@ -1,5 +1,5 @@
 import { verificationFinding, type RecordVerificationFinding } from '../verification-finding.ts';
-import type { RecordLine } from '../events.ts';
+import { type RecordLine, getCeremonyOpenedEvent } from '../events.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
@@ -18,10 +18,16 @@ import {
   correlateWithAuditLogs,
 } from './match-record-to-logs.ts';
 import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../vault/audit/hmacs.ts';
+import type { RecordedScript } from '../verify-script.ts';
+import { RootTokenRequests, type UnplannedRequest } from './root-token-requests.ts';
 
 export interface AuditVerificationOptions {
   readonly lines: readonly RecordLine[];
   readonly logs: readonly AuditLogInput[];
+  /** For a root token ceremony: its plan, and the logs once more, or undefined if one can be read only once. */
+  readonly rootToken?:
+    | { readonly plan: RecordedScript['plan']; reopenLogs(): readonly AuditLogInput[] | undefined }
+    | undefined;
   /** Returns the other known ceremonies, which may explain the remaining log entries. */
   readonly others: () => Promise<readonly RecordedCeremony[]>;
   /** Fetches the audit devices' HMACs of a value from a server. Used if the record has none. */
@@ -49,9 +55,11 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
       classifyKeyOperationPath(call.path) !== undefined ||
       (isWithinTimeWindow(call, ceremony.from, ceremony.to) && isRelevant(call)),
   );
+  const tokenRequests = new RootTokenRequests();
   const add = ({ entry }: AuditEntryWithTimestamp, file: string): void => {
     // A rekey in a server log has no audit entry to compare with.
     if (!isRekeyFromServerLog(entry)) logged.add(entry, file);
+    if (options.rootToken !== undefined) tokenRequests.add(entry);
   };
   const logs = (await readAuditLogs(options.logs, add, options.signal)).map(
     ({ name, lines, from, to, unreadable, isTruncated = false, isOfServer }): AuditLogCoverage => ({
@@ -64,7 +72,14 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
   );
   const calls = logged.sorted();
   const others = await options.others();
-  const audit = { logs, ...correlateWithAuditLogs(ceremony, calls, others) };
+  const correlation = correlateWithAuditLogs(ceremony, calls, others);
+  const { unplanned, findings: tokenFindings } = await checkRootTokenUse(
+    options,
+    tokenRequests,
+    ceremony,
+    correlation.calls,
+  );
+  const audit = { logs, ...correlation, ...omitUndefined({ unplanned }) };
   const hasNoOtherRecords = others.length === 0;
   const findings = [
     ...logs.flatMap(checkLogReadable),
@@ -75,6 +90,7 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
       missingReason,
       calls.some((call) => call.opaque && isWithinTimeWindow(call, ceremony.from, ceremony.to)),
     ),
+    ...tokenFindings,
     ...noteConcurrentCeremonies(audit.others),
     ...audit.others.flatMap((one) =>
       one.ceremony === undefined ? [describeUnrecordedOperation(one, hasNoOtherRecords)] : [],
@@ -214,6 +230,53 @@ function checkRequestsLogged(
     ]);
   }
   return findings;
+}
+
+/** Lists the requests of the ceremony's root token, and of tokens made from it, that are not in the reviewed plan. */
+async function checkRootTokenUse(
+  { rootToken, lines, signal }: AuditVerificationOptions,
+  requests: RootTokenRequests,
+  ceremony: RecordedCeremony,
+  calls: AuditCorrelation['calls'],
+): Promise<{ readonly unplanned?: readonly UnplannedRequest[]; readonly findings: readonly AuditFinding[] }> {
+  if (rootToken === undefined) return { findings: [] };
+  // By the server's clock if possible, so that a root token from just before or after the ceremony is not mistaken for it.
+  const times = calls.flatMap(({ request, time }) =>
+    time !== undefined && request.includes('generate-root') ? [Date.parse(time)] : [],
+  );
+  const window = times.length > 1 ? { from: Math.min(...times), to: Math.max(...times, ceremony.to) + 1000 } : ceremony;
+  const findings: AuditFinding[] = [];
+  while (requests.followCreatedTokens(window)) {
+    const logs = rootToken.reopenLogs();
+    if (logs === undefined) {
+      findings.push([
+        'unchecked',
+        'the root token created other tokens: pass the logs as files to list their requests',
+      ]);
+      break;
+    }
+    await readAuditLogs(
+      logs,
+      ({ entry }) => {
+        requests.add(entry);
+      },
+      signal,
+    );
+  }
+  const { namespace } = getCeremonyOpenedEvent(lines);
+  const unplanned = requests.listUnplanned(window, rootToken.plan, namespace === undefined ? '' : `${namespace}/`);
+  for (const { time, operation, path, namespace: prefix, token } of unplanned) {
+    const user = token === 'root' ? 'the root token' : 'a token made from the root token';
+    findings.push([
+      'error',
+      `not in the plan: ${sanitiseClientText(`${operation} ${prefix}${path}`)}, by ${user}, ${formatUtcTime(time)}`,
+    ]);
+  }
+  if (findings.length > 0) return { unplanned, findings };
+  const finding: AuditFinding = requests.hasRequests(window)
+    ? ['ok', "the root token made only the plan's requests; the logs do not show the values that it wrote"]
+    : ['unchecked', "the logs contain no request of the ceremony's root token"];
+  return { unplanned, findings: [finding] };
 }
 
 /** Notes the concurrent ceremonies that explain other log entries. Their records are not verified here. */

@@ -2,12 +2,13 @@ import { dirname, resolve } from 'node:path';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { openAuditLogsFromArguments } from '../../vault/audit/read.ts';
+import { openAuditLogsFromArguments, type AuditLogInput } from '../../vault/audit/read.ts';
 import { RecordedCeremonies } from '../audit/load-ceremony-records.ts';
 import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../audit/verify.ts';
 import type { RecordLocation } from '../folder.ts';
 import { readRecord } from '../read.ts';
 import { fetchAuditHashes } from '../../vault/audit/hmacs.ts';
+import { loadRecordedScript } from '../verify-script.ts';
 
 /**
  * Compares a record with audit logs. Neighbouring records may explain other log entries. If a cluster or `--login` is
@@ -22,6 +23,9 @@ export async function verifyRecordAgainstAuditLogs(
 ): Promise<AuditVerificationResult> {
   const { signal, output } = context;
   const { lines } = await readRecord(record);
+  const { script } = (await loadRecordedScript(folder)) ?? {};
+  const reopenLogs = (): readonly AuditLogInput[] | undefined =>
+    logs.includes('-') ? undefined : openAuditLogsFromArguments(logs, context);
   const usesCluster = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
   const login = usesCluster ? await logInToCluster(context, choice, { unchecked: false }) : undefined;
   try {
@@ -29,6 +33,7 @@ export async function verifyRecordAgainstAuditLogs(
       verifyAgainstAuditLogs({
         lines,
         logs: openAuditLogsFromArguments(logs, context),
+        rootToken: script?.ceremony === 'root-token' ? { plan: script.plan, reopenLogs } : undefined,
         others: async () => {
           const siblingRecords = new RecordedCeremonies(dirname(resolve(folder)));
           await siblingRecords.refresh();

@@ -1,13 +1,24 @@
+import * as v from 'valibot';
 import { resolve } from 'node:path';
 import type { AuditVerificationResult } from '../audit/verify.ts';
 import { toRecordFindingJson, type RecordVerificationFinding } from '../verification-finding.ts';
-import type { ParticipantRole } from '../participants.ts';
-import type { RecordVerification, RecordVerificationJson } from '../verify.ts';
+import { type ParticipantRole, PARTICIPANT_ROLES } from '../participants.ts';
+import {
+  type RecordVerification,
+  type RecordVerificationJson,
+  assertOutsideRecord,
+  verifyRecordFolder,
+} from '../verify.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
+import { parseYamlDocument } from '../../core/documents/yaml.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import { readQuorateBuildInfo } from '../build-info.ts';
+import { locateRecord } from '../folder.ts';
+import type { TrustedCustodianKey } from '../verify-receipts.ts';
 
 function mergeAuditFindings(
   folderResult: RecordVerification,
@@ -73,6 +84,17 @@ function checkRoles(
   });
 }
 
+const rosterKeysSchema = v.object({ shares: v.array(v.object({ holder: v.string(), ssh: v.optional(v.string()) })) });
+
+async function loadRosterKeys(recordFolder: string, files: readonly string[]): Promise<readonly TrustedCustodianKey[]> {
+  const keys: TrustedCustodianKey[] = [];
+  for (const file of files) {
+    await assertOutsideRecord(recordFolder, file);
+    keys.push(...parseYamlDocument(await readTextFile(file), rosterKeysSchema, { file }).shares);
+  }
+  return keys;
+}
+
 /** `quorate ceremony verify`: verifies a record, and exits 5 unless every check passes. */
 export const command = defineCommand({
   arguments: [
@@ -88,6 +110,12 @@ export const command = defineCommand({
       value: 'FILE',
       description: 'your list of revoked SSH keys: public keys, or a KRL (ssh-keygen -k)',
     },
+    'roster': {
+      value: 'FILE',
+      repeat: true,
+      description: "your own copy of the roster, whose SSH keys must have signed the custodians' receipts",
+    },
+    'script': { value: 'FILE', description: 'your own copy of the reviewed script, which the ceremony must have run' },
     'require': {
       value: 'ROLE',
       repeat: true,
@@ -131,12 +159,7 @@ export const command = defineCommand({
         hint: 'To pass audit logs, put them after --audit.',
       });
     }
-    const [{ PARTICIPANT_ROLES }, { locateRecord }, { verifyRecordFolder }, { sshKeygen }] = await Promise.all([
-      import('../participants.ts'),
-      import('../folder.ts'),
-      import('../verify.ts'),
-      context.programs(),
-    ]);
+    const { sshKeygen } = await context.programs();
     const { cwd, output, signal } = context;
     const { 'allowed-signers': allowed, 'revoked-keys': revoked } = values;
     const place = await locateRecord(resolve(cwd, record));
@@ -146,6 +169,12 @@ export const command = defineCommand({
       revokedKeys: revoked === undefined ? undefined : resolve(cwd, revoked),
       require: checkRoles(PARTICIPANT_ROLES, values.require ?? []),
       head: values.head,
+      rosterKeys: await loadRosterKeys(
+        place.folder,
+        (values.roster ?? []).map((file) => resolve(cwd, file)),
+      ),
+      reviewedScript: values.script === undefined ? undefined : await readTextFile(resolve(cwd, values.script)),
+      build: (await readQuorateBuildInfo()).build,
       sshKeygen,
       signal,
     });

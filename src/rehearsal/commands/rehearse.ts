@@ -9,9 +9,10 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/run-scenario.ts';
 import type { SoftHsmSeal } from '../rehearse-auto-unseal.ts';
-import { createCeremonyDependencies, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
+import { createCeremonyDependencies } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
+import { readQuorateBuildInfo } from '../../record/build-info.ts';
 
 /** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
 export const command = defineCommand({

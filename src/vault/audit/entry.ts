@@ -11,6 +11,8 @@ interface AuditAuth {
   readonly entity_id?: string;
   /** Seconds. */
   readonly token_ttl?: unknown;
+  /** RFC 3339, in whole seconds. */
+  readonly token_issue_time?: unknown;
 }
 
 interface AuditRequest {

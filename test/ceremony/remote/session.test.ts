@@ -120,9 +120,21 @@ describe('the inbox', () => {
 
   it('finds no running ceremony in a folder whose last one is complete', () => {
     const { key, inbox, first } = prepare();
-    expect(inbox.running()).toEqual(first);
+    expect(inbox.running(() => 'prod')).toEqual([first]);
     inbox.add(renderCeremonyStatusMessage(statusOf(key, first, 'complete')));
-    expect(inbox.running()).toBeUndefined();
+    expect(inbox.running(() => 'prod')).toEqual([]);
+  });
+
+  it("finds each cluster's latest ceremony in a shared folder, unless it has expired or is for an unknown cluster", () => {
+    const { inbox } = prepare();
+    const started = (hour: number) => createCeremonySessionSigningKey(new Date(`2027-01-12T${hour}:00:00Z`));
+    const later = signed(started(11), { ceremony: 'prod' });
+    const staging = signed(started(12), { ceremony: 'staging' });
+    const expired = signed(started(13), { ceremony: 'lab', expires: '2020-01-01T00:00:00.000Z' });
+    for (const one of [later, staging, expired, signed(started(14), { ceremony: 'unknown' })]) inbox.addInvitation(one);
+    const clusterOf = ({ ceremony }: CeremonyInvitation) =>
+      ceremony === 'unknown' ? undefined : ceremony.replace(/^2027.*/, 'prod');
+    expect(inbox.running(clusterOf)).toEqual([later, staging]);
   });
 });
 

@@ -1,5 +1,5 @@
 import { existsSync, statSync } from 'node:fs';
-import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, readdir, readFile, writeFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -19,13 +19,13 @@ import {
   attend,
   type Attendance,
   type Company,
-  confirmWords,
   type Laptop,
   prepareCompany,
   publishReviewedFiles,
   startOn,
   wordsOn,
   writeConfig,
+  confirmWordsAndScript,
 } from '../../support/laptops.ts';
 import { quorate } from '../../support/quorate.ts';
 import { OPEN, standings } from '../../support/sealed.ts';
@@ -67,6 +67,11 @@ async function sendByMail(file: string, { cwd }: Laptop): Promise<string> {
 /** Everybody answers at once, although two are enough. */
 const attendInFolder = (desk: TestTerminal): Promise<Attendance[]> =>
   Promise.all(company.laptops.map((laptop) => attend(joinOn(laptop, company.handover), laptop, desk)));
+
+async function agree(terminal: TestTerminal): Promise<void> {
+  await terminal.waitFor(asks('Send it'));
+  terminal.enter('y');
+}
 
 const countWordPrompts = ({ prompts }: Attendance): number => prompts.filter((one) => one.includes('words')).length;
 
@@ -122,7 +127,10 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     );
     await expectExit(desk, 0);
     expect(await standings(company)).toEqual([OPEN, OPEN, OPEN]);
-    expect(attended.map(({ prompts }) => prompts.length)).toEqual([2, 2]);
+    expect(
+      attended.map(({ prompts }) => prompts.length),
+      'the words, the generated script, the passphrase',
+    ).toEqual([3, 3]);
   });
 
   it('rotate with one command, one file, one comparison of words and at most four prompts', async () => {
@@ -159,6 +167,28 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     }
     for (const terminal of [desk, ...terminals]) expect(terminal.screen()).not.toMatch(/wrong set|refused:|warning/);
     expect(desk.screen()).toContain('the servers refuse the old shares');
+    const { folder } = await lastRecord(office.cwd);
+    const keys = (await readdir(join(office.cwd, 'keys'))).map((name) => join('keys', name));
+    const signers = await quorate(['custodian', 'check', ...keys, '--allowed-signers'], office);
+    await writeFile(join(office.cwd, 'signers'), signers.stdout);
+    const verified = await quorate(
+      [
+        'ceremony',
+        'verify',
+        folder,
+        '--allowed-signers',
+        'signers',
+        '--require',
+        'custodian',
+        '--script',
+        'rotate.yaml',
+      ],
+      office,
+    );
+    expect(verified.status, verified.stdout).toBe(0);
+    expect(verified.stdout).toContain('No share was entered on the');
+    const own = await quorate(['custodian', 'verify-record', folder], laptops[0]);
+    expect([own.status, own.stdout]).toEqual([0, 'This is the record that you signed.\n']);
     await expectCleanCluster(3);
 
     // The custodians have not fetched the new roster yet.
@@ -167,6 +197,21 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     expect(await decryptShare(laptops[0], '--generation', '1')).toBe(oldShares[0]);
     for (const terminal of [desk, ...terminals]) expectNothingOf(terminal, ...oldShares, ...newShares);
     await publishReviewedFiles(company, 'roster.yaml');
+  });
+
+  it("keep their roster and live share when they open an earlier ceremony's invitation", async () => {
+    const [alice] = company.laptops;
+    const before = await decryptShare(alice);
+    const old = join(
+      company.handover,
+      (await readdir(company.handover)).find((name) => name.startsWith('2-prove-')) ?? '',
+    );
+    const terminal = joinOn(alice, old);
+    await expectExit(terminal, 0);
+    expect(terminal.screen()).toContain('This invitation is old');
+    const once = await quorate(['ceremony', 'join', old], alice);
+    expect([once.status, once.stderr]).toEqual([2, expect.stringContaining('is already complete')]);
+    expect(await decryptShare(alice)).toBe(before);
   });
 
   it('leave audit logs that match the record, and that raise no alert', async () => {
@@ -194,11 +239,12 @@ describe('an open join', () => {
     const invitation = await invitationOn(desk);
     const file = await sendByMail(invitation, alice);
     const first = joinOn(alice, file);
-    await confirmWords(first, desk);
+    await confirmWordsAndScript(first, desk);
     await first.waitFor(asks('Passphrase of'));
     first.enter('a slip');
     await first.waitFor(/Wrong passphrase[\s\S]*^\? Passphrase of/m);
     first.enter(alice.passphrase);
+    await agree(first);
     await desk.waitFor('receipt of Alice Example');
     first.kill('SIGKILL');
 
@@ -219,15 +265,16 @@ describe('an open join', () => {
     const [alice, bo] = company.laptops;
     const killed = administrate('drill');
     const terminal = joinOn(alice, await invitationOn(killed));
-    await confirmWords(terminal, killed);
+    await confirmWordsAndScript(terminal, killed);
     await terminal.waitFor(asks('Passphrase of'));
     terminal.enter(alice.passphrase);
+    await agree(terminal);
     await terminal.waitFor('The administrator has your receipt');
     killed.kill('SIGKILL');
     await killed.exit;
 
     const desk = administrate('ceremony', 'resume', (await lastRecord(company.desk.cwd)).folder);
-    await confirmWords(terminal, desk);
+    await confirmWordsAndScript(terminal, desk);
     expect(await wordsOn(desk)).not.toBe(await wordsOn(killed));
     await terminal.waitFor(asks('Send it'));
     terminal.enter('n');
@@ -245,9 +292,10 @@ describe('an open join', () => {
     const file = await invitationOn(desk);
     const terminals = [joinOn(alice, await sendByMail(file, alice)), joinOn(bo, await sendByMail(file, bo))] as const;
     const [deceived, waiting] = terminals;
-    for (const terminal of terminals) await confirmWords(terminal, desk);
+    for (const terminal of terminals) await confirmWordsAndScript(terminal, desk);
     await deceived.waitFor(asks('Passphrase of'));
     deceived.enter(alice.passphrase);
+    await agree(deceived);
     await deceived.waitFor('The administrator has your receipt');
 
     const { session: _, ...genuine } = parseCeremonyInvitation(await readFile(file, 'utf8'));
@@ -278,7 +326,7 @@ describe('an open join', () => {
       const terminal = startOn(laptop, 'ceremony', 'join');
       await terminal.waitFor('Paste the invitation');
       terminal.enter(invitation.trim());
-      await confirmWords(terminal, desk);
+      await confirmWordsAndScript(terminal, desk);
       await terminal.waitFor(asks('Passphrase of'));
       terminal.enter(laptop.passphrase);
       await terminal.waitFor('Your signed receipt cannot be delivered automatically');
@@ -293,11 +341,51 @@ describe('an open join', () => {
   });
 });
 
+it("gives a custodian who lost her laptop new keys, with her paper copy and the other custodians' approval", async () => {
+  const { desk: office, laptops, cluster } = company;
+  const [alice, bo, cleo] = laptops;
+  const unlock = ['--passphrase-file', 'passphrase'];
+  expect((await quorate(['custodian', 'paper', '--output', 'paper', ...unlock], alice)).status).toBe(0);
+  await rm(join(alice.cwd, '.local'), { recursive: true });
+  const recovered = await quorate(['custodian', 'recover', 'paper', ...unlock, '--format', 'json'], alice);
+  expect(recovered.status, recovered.stderr).toBe(0);
+  const { entry, publicFile } = JSON.parse(recovered.stdout) as { entry: object; publicFile: string };
+  await copyFile(publicFile, join(office.cwd, 'keys', basename(publicFile)));
+  const script = {
+    ceremony: 'rotate-root-key',
+    title: 'New keys for Alice',
+    cluster: 'prod-eu',
+    shares: 3,
+    threshold: 2,
+  };
+  await writeFile(join(office.cwd, 'lost.yaml'), renderYaml({ ...script, custodians: [entry, bo.entry, cleo.entry] }));
+  await publishReviewedFiles(company, 'lost.yaml');
+  await waitUntil('the cluster is ready for a rotation', async () => {
+    return (await quorate(['ceremony', 'check', 'lost.yaml', '--live', '--remote'], office)).status === 0;
+  });
+
+  const desk = administrate('ceremony', 'run', 'lost.yaml');
+  const attendOn = (laptop: Laptop): Promise<Attendance> => attend(joinOn(laptop, company.handover), laptop, desk);
+  const [, { screen }] = await Promise.all([
+    attendOn(alice),
+    attendOn(bo),
+    // Cleo comes late, so that the share from the paper copy is needed.
+    desk.waitFor('decrypt their share').then(() => attendOn(cleo)),
+    desk
+      .waitFor('decrypt their share')
+      .then(() => restartAsAsked(desk, { cluster, shares: [], threshold: 2, rootToken: '' })),
+  ]);
+  await expectExit(desk, 0);
+  expect(screen).toContain('keys that differ from your roster: Alice Example');
+  await publishReviewedFiles(company, 'roster.yaml');
+  expect(await decryptShare(alice)).toBe(await decryptShare(alice, '--generation', '3'));
+});
+
 it('decrypts the file of `unseal --share-file` with the custodian key, without gpg', async () => {
   await reseal({ ...company, shares: [], threshold: 2, rootToken: '' });
   const [alice] = company.laptops;
   const store = '.local/share/quorate/custodian/shares/prod-eu';
-  const file = (await readdir(join(alice.cwd, store))).find((name) => /^generation-2-.*\.pgp$/.test(name)) ?? '';
+  const file = (await readdir(join(alice.cwd, store))).find((name) => /^generation-3-.*\.pgp$/.test(name)) ?? '';
   const terminal = startOn(alice, 'unseal', '--share-file', join(store, file));
   await terminal.waitFor(asks('Passphrase of'));
   terminal.enter(alice.passphrase);

@@ -36,7 +36,7 @@ describe('a stored share', () => {
       roster: { ...prod, cluster },
       otherRosters: [],
       clusterNames: [cluster],
-      wanted: 'the shares',
+      origin: 'current',
     });
   };
 

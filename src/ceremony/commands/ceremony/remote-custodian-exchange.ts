@@ -1,7 +1,6 @@
-import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, basename } from 'node:path';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
@@ -17,7 +16,6 @@ import type {
 import { type CeremonyInvitation, deriveVerificationWords } from '../../../ceremony-protocol/messages/invitation.ts';
 import {
   type CustodianReceipt,
-  CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
   hashEncodedCustodianReceipt,
 } from '../../../ceremony-protocol/messages/custodian-receipt.ts';
 import { createCeremonySessionSigningKey } from '../../../ceremony-protocol/messages/session-signing-key.ts';
@@ -25,19 +23,21 @@ import {
   listExchangeFolderFiles,
   readExchangeFolderFile,
 } from '../../../ceremony-protocol/messages/shared-message-folder.ts';
-import {
-  isRequestToJoinShareQueue,
-  QUEUE_REQUEST_SUFFIX,
-} from '../../../ceremony-protocol/messages/share-submission-queue.ts';
-import { loadRoster } from '../../../ceremony-protocol/roster/roster.ts';
+import { QUEUE_REQUEST_SUFFIX } from '../../../ceremony-protocol/messages/share-submission-queue.ts';
 import {
   revokeManuallyIssuedCustodianTokens,
   revokeCustodianTokensSentInInvitations,
 } from './revoke-custodian-tokens.ts';
-import { ROSTER_FILE } from '../../../record/folder.ts';
+import { printIndented } from '../../../cli/terminal/print-indented.ts';
+import { RECORD_SIGNATURE_SUFFIX } from '../../../ceremony-protocol/messages/record-signature-message.ts';
+import { loadCeremonyResult, collectRecordSignatures } from '../../remote/collect-record-signatures.ts';
+import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../record/signatures.ts';
 
 /** Words that the administrator can type to stop waiting for receipts. */
 const STOP_WORDS = new Set(['lost', 'stop']);
+
+/** `join` starts the names of its files with the ceremony's ID. */
+const CEREMONY_ID_PREFIX = /^\d{4}-\d\d-\d\d-[a-z-]+?-[0-9a-f]{8}(?=-)/;
 
 interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'> {
   readonly folder: string;
@@ -80,7 +80,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
 
   async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void> {
     this.#lastActivityAt = Date.now();
-    const isFirst = !this.#publisher.hasInvited;
+    const isFirst = this.#publisher.ceremony === undefined;
     const file = await this.#publisher.invite(invitation, progress);
     const { output, cwd } = this.#context;
     const row = (label: string, text: string, paint: (line: string) => string = String): void => {
@@ -124,17 +124,16 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     return STOP_WORDS.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
   }
 
-  async signer({ bytes, signature }: CustodianReceipt): Promise<string | undefined> {
+  signer({ bytes, signature }: CustodianReceipt): Promise<string | undefined> {
+    return this.#findSigningKey(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes, signature);
+  }
+
+  async #findSigningKey(namespace: string, bytes: Uint8Array, signature: Uint8Array): Promise<string | undefined> {
     const tempFolder = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
     try {
       const file = join(tempFolder, 'receipt.sig');
       await writeFile(file, signature, { mode: 0o600 });
-      const request = {
-        namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
-        signature: file,
-        bytes,
-        signal: this.#context.signal,
-      };
+      const request = { namespace, signature: file, bytes, signal: this.#context.signal };
       const result = await this.#programs.sshKeygen.check(request);
       return result.ok ? result.key : undefined;
     } finally {
@@ -148,9 +147,22 @@ export class RemoteCustodianExchange implements RemoteCustodians {
    */
   async close(folder: string, state: 'complete' | 'stopped'): Promise<void> {
     const { output, signal } = this.#context;
-    const rosterFile = join(folder, ROSTER_FILE);
-    const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
-    await this.#publisher.close(state, roster);
+    const result = state === 'complete' ? await loadCeremonyResult(folder) : {};
+    await this.#publisher.report({ state, received: [], turns: [], refused: [], ...result });
+    if (result.record !== undefined && this.#publisher.ceremony !== undefined) {
+      const missing = await output.progress("waiting for the custodians' signatures", () =>
+        collectRecordSignatures(folder, {
+          next: async () => (await this.#nextFile()) ?? this.#nextInMailbox(),
+          findSigningKey: (...request) => this.#findSigningKey(...request),
+        }),
+      );
+      if (missing.length > 0)
+        printIndented(
+          output,
+          `No signature of the record has arrived from ${missing.join(', ')}. Ask them for the .sig file that join has saved, and put it into signatures/ in the record.`,
+        );
+    }
+    await this.#publisher.close(state);
     await revokeCustodianTokensSentInInvitations({ output }, this.#options, folder);
     // Manually issued tickets must stay valid until a stopped ceremony is resumed.
     if (state === 'complete')
@@ -161,10 +173,14 @@ export class RemoteCustodianExchange implements RemoteCustodians {
    * Returns the next message in the folder. Renames a receipt once read, so that no session or ceremony reads it again.
    */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listExchangeFolderFiles(this.#options.folder, '.receipt', QUEUE_REQUEST_SUFFIX)) {
+    const suffixes = ['.receipt', QUEUE_REQUEST_SUFFIX, RECORD_SIGNATURE_SUFFIX];
+    for (const path of await listExchangeFolderFiles(this.#options.folder, ...suffixes)) {
+      // Another ceremony may be running in the same folder.
+      const [ceremony = this.#publisher.ceremony] = CEREMONY_ID_PREFIX.exec(basename(path)) ?? [];
+      if (ceremony !== this.#publisher.ceremony) continue;
       const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;
-      await (isRequestToJoinShareQueue(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
+      await (path.endsWith('.receipt') ? rename(path, `${path}.taken`) : unlink(path)).catch(() =>
         this.#readFiles.add(path),
       );
       if (this.#isFirstChannel(text, 'folder')) return text;

@@ -6,11 +6,7 @@ import type { CeremonyAdminSession, CommandContext } from '../../../cli/command-
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { ExternalPrograms } from '../../../core/programs/external-programs.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
-import {
-  parseAcceptedFailedChecks,
-  createCeremonyDependencies,
-  readQuorateBuildInfo,
-} from '../../cli/common-options.ts';
+import { parseAcceptedFailedChecks, createCeremonyDependencies } from '../../cli/common-options.ts';
 import { createTerminalParticipantPrompts } from '../../cli/terminal-participant-prompts.ts';
 import {
   resolveCeremonyClusterOrNamespace,
@@ -27,6 +23,7 @@ import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../../../cli/terminal/memory-swap-warning.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
+import { readQuorateBuildInfo } from '../../../record/build-info.ts';
 
 /** Command-line options that control how a ceremony runs. */
 interface CeremonyRunFlags extends OptionValues<typeof hsmPinOptions> {

@@ -24,6 +24,7 @@ import type { RootTokenSession } from './root-token-session.ts';
 import { type InitScript, buildCustodianTokenRoleRequests } from '../../../ceremony-protocol/scripts/init.ts';
 import { findRecordedChecks } from '../../../record/events.ts';
 import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
+import { noteMissingInventory, takeInventory } from './inventory.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';
 
@@ -134,18 +135,22 @@ export function revokeRootTokenStep(
 ): CeremonyStep {
   return {
     id: 'revoke',
-    title: 'revoke the root token, and verify that it is invalid',
+    title: 'list all that grants access, revoke the root token and any other token, and verify the revocation',
     who: 'administrator',
     done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
     async run(run) {
-      if (!isRootTokenRevoked(run)) await revokeInitialRootToken(run, rootToken);
+      if (!isRootTokenRevoked(run)) await revokeInitialRootToken(run, script, rootToken);
       const authConfig = script['ceremony-login'];
       if (authConfig !== undefined) await assertNoRootTokensRemain(run, authConfig, passwordCache);
     },
   };
 }
 
-async function revokeInitialRootToken(run: CeremonyContext, rootToken: RootTokenSession): Promise<void> {
+async function revokeInitialRootToken(
+  run: CeremonyContext,
+  script: InitScript,
+  rootToken: RootTokenSession,
+): Promise<void> {
   if (!isBreakGlassVerified(run.events)) {
     throw new QuorateError(
       'no-way-back',
@@ -153,6 +158,7 @@ async function revokeInitialRootToken(run: CeremonyContext, rootToken: RootToken
     );
   }
   if (await rootToken.gone(run)) {
+    await noteMissingInventory(run);
     await run.record({
       event: 'token.revoked',
       accessor: 'unknown',
@@ -162,6 +168,7 @@ async function revokeInitialRootToken(run: CeremonyContext, rootToken: RootToken
   }
   const session = await rootToken.session(run);
   const { accessor } = rootToken;
+  await takeInventory(run, session, script, accessor);
   await recordAuditHmacs(run, { accessor }, () => session.at(session.peer));
   await revokeTokenAndVerify(run, session, accessor);
   rootToken.close();

@@ -1,25 +1,24 @@
 import { join } from 'node:path';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { ignoreMissingFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
-import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
+import { ignoreMissingFile, readTextFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import {
   type CeremonyInvitation,
   deriveVerificationWords,
   computeSessionDigest,
 } from '../../../ceremony-protocol/messages/invitation.ts';
-import { findRosterEntryByCustodian, formatNameList } from '../../joining/consent-to-submit-share.ts';
-import {
-  listExchangeFolderFiles,
-  readExchangeFolderFile,
-} from '../../../ceremony-protocol/messages/shared-message-folder.ts';
 import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
-import { resolveCustodianReceiptFolder } from './identify-custodian.ts';
-import { showCeremonyScript } from './show-invitation.ts';
+import { showCeremonyScript, reviewScript } from './show-invitation.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 import { listCeremonyScriptCustodians } from '../../../ceremony-protocol/scripts/common-fields.ts';
+import { findRosterEntryByCustodian } from '../../../ceremony-protocol/roster/roster.ts';
+import type { ScriptReview } from '../../decision/facts.ts';
+import { findReviewedScript } from '../../joining/review-script.ts';
+import { resolveJoinedCeremonyFolder, saveJoinedCeremonyFile } from '../../store/joined-ceremonies.ts';
 
+const CONFIRMED_FILE = 'confirmed';
+const MAX_LISTED_PEERS = 6;
 const ANSWERS = ['yes', 'no', 'script'];
 
 /**
@@ -31,21 +30,22 @@ export async function showAndConfirmCeremonyOverview(
   joinContext: CeremonyJoinContext,
   invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
-): Promise<void> {
-  const { context, participant, script } = joinContext;
+): Promise<ScriptReview> {
+  const { context, participant } = joinContext;
   const { output, prompts } = context;
-  const folder = resolveCustodianReceiptFolder(participant, invitation);
-  const file = join(folder, 'confirmed');
-  const digest = `${computeSessionDigest(invitation)}\n`;
-  const reviewedFile = await findReviewedScript(context, invitation.script);
-  const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
-  // A plan is shown in full: a summary could omit the line that matters.
-  if (!isConfirmed && reviewedFile === undefined && 'plan' in script) showCeremonyScript(output, invitation.script);
-  showOverview(joinContext, invitation, ownRoster, reviewedFile);
-  if (isConfirmed) {
+  const { ceremony } = invitation;
+  const digest = computeSessionDigest(invitation);
+  const reviewedFile = await findReviewedScript((await context.config())?.folder, invitation.script);
+  const file = join(resolveJoinedCeremonyFolder(participant.home, ceremony), CONFIRMED_FILE);
+  const [confirmedDigest, confirmedReview] = ((await ignoreMissingFile(readTextFile(file))) ?? '').split('\n');
+  if (confirmedDigest === digest && (reviewedFile !== undefined || confirmedReview === 'accepted')) {
+    showOverview(joinContext, invitation, ownRoster, reviewedFile);
     output.say('You have already compared these verification words with the administrator.');
-    return;
+    return reviewedFile === undefined ? 'accepted' : 'reviewed';
   }
+  // The script is shown in full: a summary could omit the line that matters.
+  if (reviewedFile === undefined) showCeremonyScript(output, invitation.script);
+  showOverview(joinContext, invitation, ownRoster, reviewedFile);
   for (;;) {
     const answer = await prompts.text('Does the administrator read the same words to you? (y/N, s: show the script)', {
       expects: { answers: ANSWERS },
@@ -58,8 +58,9 @@ export async function showAndConfirmCeremonyOverview(
     showCeremonyScript(output, invitation.script);
     showWords(output, invitation);
   }
-  await ensurePrivateFolder(folder);
-  await replaceFile(file, digest);
+  const review = await reviewScript(context, invitation, {});
+  await saveJoinedCeremonyFile(participant.home, ceremony, CONFIRMED_FILE, `${digest}\n${review}\n`);
+  return review;
 }
 
 function showOverview(
@@ -80,15 +81,13 @@ function showOverview(
   output.say();
   row('ceremony', invitation.ceremony);
   row('you', `${participant.name}${administrator === undefined ? '' : `, invited by ${administrator}`}`);
-  const peers = formatNameList(cluster.peers.map(({ name }) => name));
+  const peerNames = cluster.peers.map(({ name }) => name);
+  const peers = peerNames.length > MAX_LISTED_PEERS ? `${peerNames.length} peers` : peerNames.join(', ');
   row('cluster', `${cluster.name}${namespace === undefined ? '' : `/${namespace}`}: ${peers}, from your quorate.yaml`);
   const custodians = listCeremonyScriptCustodians(script);
   if (custodians.length > 0) {
     const { threshold } = script as { readonly threshold?: number };
-    row(
-      'shares',
-      `${threshold ?? '?'} of ${custodians.length}, for ${formatNameList(custodians.map(({ name }) => name))}`,
-    );
+    row('shares', `${threshold ?? '?'} of ${custodians.length}, for ${custodians.map(({ name }) => name).join(', ')}`);
     const changes = describeRosterChanges(script, ownRoster);
     if (changes.length > 0) row('changes', changes.join('; '), warn);
     else if (ownRoster !== undefined) row('changes', 'none: the custodians, keys and threshold match your roster');
@@ -122,7 +121,7 @@ export function describeRosterChanges(script: object, roster: Roster | undefined
   });
   const removed = roster.shares.filter(({ holder }) => !custodians.some(({ name }) => name === holder));
   const describe = (label: string, names: readonly string[]): string[] =>
-    names.length === 0 ? [] : [`${label} ${formatNameList(names)}`];
+    names.length === 0 ? [] : [`${label} ${names.join(', ')}`];
   return [
     ...describe(
       'new custodians:',
@@ -138,18 +137,4 @@ export function describeRosterChanges(script: object, roster: Roster | undefined
     ),
     ...(threshold === roster.threshold ? [] : [`the threshold was ${roster.threshold}`]),
   ];
-}
-
-/** Finds the script among the reviewed files: beside the custodian's quorate.yaml, or in `ceremonies/` there. */
-async function findReviewedScript(context: CommandContext, script: string): Promise<string | undefined> {
-  const configFolder = (await context.config())?.folder;
-  if (configFolder === undefined) return undefined;
-  // Git on Windows changes line endings.
-  const normalise = (text: string): string => text.replaceAll('\r\n', '\n');
-  for (const folder of [configFolder, join(configFolder, 'ceremonies')]) {
-    for (const file of await listExchangeFolderFiles(folder, '.yaml', '.yml')) {
-      if (normalise((await readExchangeFolderFile(file)) ?? '') === normalise(script)) return file;
-    }
-  }
-  return undefined;
 }

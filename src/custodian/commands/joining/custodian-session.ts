@@ -1,12 +1,10 @@
-import { join, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { resolve } from 'node:path';
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
 import { resolveUserEnteredPath } from '../../../cli/terminal/expand-path.ts';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
-import { readTextFile, replaceFile } from '../../../core/files/files.ts';
-import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
-import { findCustodianShare, saveLastCeremonyRoster, type StoredCustodianShare } from '../../store/share-store.ts';
+import { readTextFile } from '../../../core/files/files.ts';
 import type { CustodianMessageChannels } from '../../joining/message-channels.ts';
-import { isCustodianInvited } from '../../joining/consent-to-submit-share.ts';
 import type { SignedCeremonyInvitation } from '../../joining/invitation-inbox.ts';
 import { StaleInvitationError } from '../../joining/verify-cluster.ts';
 import {
@@ -18,15 +16,17 @@ import {
   isCeremonyEndMessage,
   type CeremonyStatusMessage,
 } from '../../../ceremony-protocol/messages/ceremony-status-message.ts';
-import { renderRoster } from '../../../ceremony-protocol/roster/roster.ts';
-import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
 import type { ShareSource } from '../../cli/share-sources.ts';
-import { ShareConsentPrompt } from './share-consent-prompt.ts';
+import { ShareConsentPrompt, type ShareConsentDecision } from './share-consent-prompt.ts';
 import { CustodianReceiptDelivery } from './deliver-signed-receipt.ts';
 import { CustodianShareReader } from './read-share.ts';
 import { openShareSubmissionJournal } from './identify-custodian.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
-import { ROSTER_FILE } from '../../../record/folder.ts';
+import { hasInvitationExpired } from '../../../ceremony-protocol/messages/invitation.ts';
+import type { ShareUse, ScriptReview } from '../../decision/facts.ts';
+import { isCustodianInvited } from '../../joining/build-custodian-receipt.ts';
+import { finishCeremony } from './finish-ceremony.ts';
+import { describeEarlierAnswer } from './show-signed-receipt.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
@@ -49,16 +49,25 @@ const TRANSIENT_ERROR_CODES = new Set<string>([
   'sealed',
   'denied',
 ]);
-const SHARE_NOT_NEEDED_MESSAGE = 'Your share is no longer needed for this step. It was not sent.';
-
-type InvitationResponseState = 'new' | 'agreed' | 'declined' | 'done';
 
 /** The progress of the response to the current invitation. */
 interface InvitationResponse {
   readonly invitation: SignedCeremonyInvitation;
-  state: InvitationResponseState;
+  state: 'open' | 'declined' | 'done';
+  /** The use to which the custodian has agreed. A retry asks again only if the decision differs. */
+  agreed?: ShareUse;
   retryAt?: number;
   lastError?: string;
+}
+
+/** Ends the response to an invitation because the custodian did not agree. */
+class ConsentMissing extends QuorateError {
+  readonly decision: ShareConsentDecision;
+
+  constructor(decision: ShareConsentDecision) {
+    super('cancelled', 'the share was not sent');
+    this.decision = decision;
+  }
 }
 
 /** The outcome of a session. `resumed`: the administrator started a new one, with new verification words to compare. */
@@ -68,7 +77,7 @@ export type CeremonyJoinSessionResult =
 
 interface SessionOptions {
   readonly channels: CustodianMessageChannels;
-  readonly ownRoster: Roster | undefined;
+  readonly review: ScriptReview;
   readonly source: ShareSource | undefined;
 }
 
@@ -80,6 +89,7 @@ export class CeremonyJoinSession {
   readonly #consent: ShareConsentPrompt;
   readonly #shares: CustodianShareReader;
   readonly #delivery: CustodianReceiptDelivery;
+  readonly #review: ScriptReview;
   #current: InvitationResponse | undefined;
   /** The invitation whose ticket authenticates to the mailbox. */
   #ticketInvitation: SignedCeremonyInvitation | undefined;
@@ -88,12 +98,13 @@ export class CeremonyJoinSession {
   constructor(
     joinContext: CeremonyJoinContext,
     firstInvitation: SignedCeremonyInvitation,
-    { channels, ownRoster, source }: SessionOptions,
+    { channels, review, source }: SessionOptions,
   ) {
     this.#joinContext = joinContext;
     this.#channels = channels;
     this.#firstInvitation = firstInvitation;
-    this.#consent = new ShareConsentPrompt(joinContext, channels, ownRoster);
+    this.#consent = new ShareConsentPrompt(joinContext, channels);
+    this.#review = review;
     this.#shares = new CustodianShareReader(joinContext.context, joinContext.participant, source);
     this.#delivery = new CustodianReceiptDelivery(joinContext, channels);
   }
@@ -105,14 +116,14 @@ export class CeremonyJoinSession {
   async run(): Promise<CeremonyJoinSessionResult> {
     const { inbox } = this.#channels;
     try {
-      for (;;) {
+      for (let wasSeenRunning = false; ; wasSeenRunning = true) {
         this.#joinContext.context.prompts.quiet(true);
         await this.#channels.poll();
         await this.#delivery.advance();
         const next = inbox.successor(this.#firstInvitation);
         if (next !== undefined) return { kind: 'resumed', next };
         const status = inbox.status(this.#firstInvitation);
-        if (status !== undefined && isCeremonyEndMessage(status)) return await this.#finish(status);
+        if (status !== undefined && isCeremonyEndMessage(status)) return await this.#finish(status, wasSeenRunning);
         const invitation = inbox.latest(this.#firstInvitation);
         if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
@@ -127,51 +138,46 @@ export class CeremonyJoinSession {
   async #advance(invitation: SignedCeremonyInvitation): Promise<void> {
     const { context } = this.#joinContext;
     if (this.#current?.invitation !== invitation) {
-      this.#current = { invitation, state: 'new' };
-      const { number, title } = invitation.step;
+      this.#current = { invitation, state: 'open' };
+      // The step's title is the administrator's text, which could contradict the sentence that follows.
       context.output.say();
-      for (const line of wrapWithHangingIndent(`Step ${number}: `, title))
-        context.output.say(context.output.paint.strong(line));
+      context.output.say(context.output.paint.strong(`Step ${Number.parseInt(invitation.step.number, 10) || ''}`));
     }
     const response = this.#current;
-    if (response.state === 'new') response.state = await this.#askConsent(invitation);
-    if (response.state === 'agreed' && Date.now() >= (response.retryAt ?? 0))
+    if (response.state === 'open' && Date.now() >= (response.retryAt ?? 0))
       response.state = await this.#respond(response);
   }
 
-  async #askConsent(invitation: SignedCeremonyInvitation): Promise<InvitationResponseState> {
-    const { context, participant } = this.#joinContext;
-    const { inbox } = this.#channels;
-    if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
-    if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
-    const { kind } = await (await openShareSubmissionJournal(context, participant, invitation, 'home')).read();
-    // If the journal has the servers' responses, only the receipt is resent, so no consent is needed.
-    const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
-    // An earlier attempt may have sent the share without reading the response.
-    const notSent = kind === 'sending' ? 'not sent this time, but may have been sent earlier' : 'not sent';
-    if (decision === 'no') {
-      this.#say(`Your share was ${notSent}. Type "again" to be asked again, or "stop" to leave.`);
-      return 'declined';
-    }
-    if (decision === 'withdrawn') return this.#skip(`Your share is no longer needed for this step. It was ${notSent}.`);
-    await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
+  /** @throws ConsentMissing unless the custodian agrees, and the invitation is still open. */
+  async #confirm(response: InvitationResponse, use: ShareUse): Promise<void> {
+    const { invitation } = response;
+    if (isDeepStrictEqual(response.agreed, use)) return;
+    const decision = await this.#consent.ask(invitation, use);
+    if (decision !== 'yes') throw new ConsentMissing(decision);
     await this.#channels.poll();
-    if (inbox.isOpen(invitation)) return 'agreed';
-    return this.#skip(
-      kind === 'nothing' ? SHARE_NOT_NEEDED_MESSAGE : 'You have already responded to this ceremony step.',
-    );
+    if (!this.#channels.inbox.isOpen(invitation)) throw new ConsentMissing('withdrawn');
+    response.agreed = use;
   }
 
-  async #respond(response: InvitationResponse): Promise<InvitationResponseState> {
+  async #respond(response: InvitationResponse): Promise<InvitationResponse['state']> {
     const { context, participant } = this.#joinContext;
     const { invitation } = response;
+    if (this.#channels.inbox.hasReceived(invitation, participant.name))
+      return this.#skip('The administrator has your receipt.');
+    if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
     const journal = await openShareSubmissionJournal(context, participant, invitation, 'home');
+    const { kind } = await journal.read();
+    await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
     try {
       const receipt = await answerCeremonyInvitation(this.#joinContext, invitation, {
         journal,
+        review: this.#review,
+        signsRecord: true,
+        confirm: (use) => this.#confirm(response, use),
         readShare: (request) => this.#shares.read(request),
         waitForTurn: () => this.#delivery.waitForTurn(invitation),
       });
+      if (kind === 'done') this.#say(describeEarlierAnswer(receipt.body));
       if (receipt.body.give === 'proof')
         this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
       else for (const line of formatPeerResponsesToSubmittedShare(receipt.body)) this.#say(line);
@@ -179,8 +185,16 @@ export class CeremonyJoinSession {
       return 'done';
     } catch (error) {
       rethrowUnexpected(error);
-      if (error instanceof StaleInvitationError)
-        return this.#skip(error.wasShareSent ? `${error.message}.` : SHARE_NOT_NEEDED_MESSAGE);
+      // An earlier attempt may have sent the share without reading the response.
+      const notSent = kind === 'sending' ? 'not sent this time, but may have been sent earlier' : 'not sent';
+      if (error instanceof ConsentMissing && error.decision === 'no') {
+        this.#say(`Your share was ${notSent}. Type "again" to be asked again, or "stop" to leave.`);
+        return 'declined';
+      }
+      if (error instanceof StaleInvitationError && (error.wasShareSent || hasInvitationExpired(invitation)))
+        return this.#skip(`${error.message}.`);
+      if (error instanceof ConsentMissing || error instanceof StaleInvitationError)
+        return this.#skip(`Your share is no longer needed for this step. It was ${notSent}.`);
       if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
       response.retryAt = Date.now() + RETRY_DELAY_MS;
       if (response.lastError !== error.code) {
@@ -188,27 +202,27 @@ export class CeremonyJoinSession {
         if (error.code === 'denied') this.#say(DENIED_HINT);
       }
       response.lastError = error.code;
-      return 'agreed';
+      return 'open';
     }
   }
 
-  #skip(reason: string): InvitationResponseState {
+  #skip(reason: string): 'done' {
     this.#say(reason);
     return 'done';
   }
 
   /**
    * Connects to the mailbox with the invitation's ticket. Decrypting the ticket may need a passphrase, so with a shared
-   * folder this is deferred until a share is submitted anyway.
+   * folder this is deferred until a share is requested.
    */
   async #openMailbox(invitation: SignedCeremonyInvitation, when: 'now' | 'if needed'): Promise<void> {
     const { login, cluster, participant } = this.#joinContext;
     if (this.#ticketInvitation === invitation || !login.hasEnclosedTicket(invitation)) return;
     if (when === 'if needed' && this.#ticketInvitation === undefined && this.#channels.sharesFolder(invitation)) return;
     this.#ticketInvitation = invitation;
-    if (when === 'if needed' && participant.keys.needsPassphrase()) {
+    if (participant.keys.needsPassphrase()) {
       this.#say(
-        'Your passphrase decrypts your ticket (Vault token), which is used to fetch later invitations from the cluster. No share is sent.',
+        'Your passphrase decrypts your ticket (Vault token), with which this machine checks the operation on the servers and fetches invitations. No share is sent yet.',
       );
     }
     try {
@@ -248,7 +262,7 @@ export class CeremonyJoinSession {
     const word = line?.replaceAll('"', '').toLowerCase() ?? 'stop';
     if (word === 'stop') return 'stop';
     if (word === 'receipt') this.#delivery.print();
-    else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
+    else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'open';
     else if (!(await this.#addPastedInvitation(line ?? ''))) {
       this.#say(
         'That is not an invitation or an invitation file. You can also type "receipt" to print your signed receipt, "again" to reconsider sending your share, or "stop" to leave.',
@@ -274,42 +288,22 @@ export class CeremonyJoinSession {
     return { kind: 'ended' };
   }
 
-  async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<CeremonyJoinSessionResult> {
+  async #finish(status: CeremonyStatusMessage, wasSeenRunning: boolean): Promise<CeremonyJoinSessionResult> {
     const { context, participant } = this.#joinContext;
-    const { home, name } = participant;
-    if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
-    await this.#channels.mailbox?.submit(buildCeremonyEndAcknowledgement(session.key, name));
+    const invitation = this.#firstInvitation;
+    const { state } = status;
+    const advice =
+      state === 'complete'
+        ? await finishCeremony(this.#joinContext, this.#channels, { invitation, status, wasSeenRunning })
+        : [];
+    await this.#channels.mailbox?.submit(buildCeremonyEndAcknowledgement(invitation.session.key, participant.name));
     if (state === 'stopped') {
       throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
       });
     }
-    await this.#channels.removeUnreadFiles();
-    const liveShare = roster === undefined ? undefined : await findCustodianShare(home, roster, name);
-    const advice =
-      roster !== undefined && liveShare?.ceremony === ceremony
-        ? await this.#describeNewShare(liveShare, roster)
-        : ['Nothing more is needed from you.'];
-    context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...advice]);
+    context.output.result({ ceremony: invitation.ceremony, state }, () => ['', 'The ceremony is complete.', ...advice]);
     return { kind: 'ended' };
-  }
-
-  /**
-   * Saves a copy of the new roster and returns advice about the new share. The copy is for an emergency before the
-   * reviewed roster arrives, because the old roster rejects the new share.
-   */
-  async #describeNewShare({ generation, cluster }: StoredCustodianShare, roster: Roster): Promise<readonly string[]> {
-    const { context, participant } = this.#joinContext;
-    const rosterCopyPath = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
-    await replaceFile(rosterCopyPath, renderRoster(roster));
-    return [
-      ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
-      `  ${formatRelativePath(context.cwd, participant.home)}`,
-      ...wrapLines(
-        'Fetch the new custodian roster once it is reviewed. Until then, an emergency unseal needs this copy of the new roster:',
-      ),
-      `  ${formatRelativePath(context.cwd, rosterCopyPath)}`,
-    ];
   }
 
   #say(text: string): void {

@@ -46,7 +46,10 @@ export class CustodianReceiptDelivery {
     const { context, participant } = this.#joinContext;
     const { inbox } = this.#channels;
     const line = buildRequestToJoinShareQueue(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${QUEUE_REQUEST_SUFFIX}`, line))) return;
+    if (
+      !(await this.#channels.send(invitation, `${invitation.ceremony}-${line.slice(-16)}${QUEUE_REQUEST_SUFFIX}`, line))
+    )
+      return;
     const deadline = Date.now() + MAX_SHARE_QUEUE_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {

@@ -12,17 +12,17 @@ import {
   createShareSubmissionJournal,
   buildCustodianReceiptFileName,
 } from '../../joining/share-submission-journal.ts';
-import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../ceremony-protocol/messages/custodian-receipt.ts';
 import type { CustodianKeys } from '../../cli/custodian-keys.ts';
 import { listCeremonyScriptCustodians } from '../../../ceremony-protocol/scripts/common-fields.ts';
 import type { RemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
+import { resolveJoinedCeremonyFolder } from '../../store/joined-ceremonies.ts';
 
-/** An SSH key that signs receipts. */
+/** An SSH key that signs receipts and the record. */
 export interface CustodianReceiptSigningKey {
   /** The key's name in messages. */
   readonly label: string;
   readonly fingerprint: string;
-  sign(bytes: Uint8Array): Promise<Uint8Array>;
+  sign(namespace: string, bytes: Uint8Array): Promise<Uint8Array>;
 }
 
 /** The custodian who runs `ceremony join`. */
@@ -57,8 +57,7 @@ export async function identifyCustodian(
   const { identity } = keys;
   const signingKeys: CustodianReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
   if (identity !== undefined) {
-    const sign = (bytes: Uint8Array): Promise<Uint8Array> =>
-      keys.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes);
+    const sign: CustodianReceiptSigningKey['sign'] = (namespace, bytes) => keys.sign(namespace, bytes);
     signingKeys.push({ label: 'your custodian key', fingerprint: identity.ssh, sign });
   }
   const listedCustodian = listInvitedCustodians(invitation, script).find(({ ssh }) =>
@@ -80,10 +79,10 @@ async function loadSshSigningKey(context: CommandContext, key: string): Promise<
   return {
     label: key,
     fingerprint: await sshKeygen.fingerprint(key, signal),
-    sign(bytes) {
+    sign(namespace, bytes) {
       // ssh-keygen may ask for the key's passphrase.
       prompts.quiet(false);
-      return sshKeygen.sign({ key, namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, bytes, signal });
+      return sshKeygen.sign({ key, namespace, bytes, signal });
     },
   };
 }
@@ -100,28 +99,25 @@ export function listInvitedCustodians(
 }
 
 /**
- * Selects the key with the `listed` fingerprint. Call before submitting a share, because a receipt signed by another
- * key is rejected.
+ * Selects the key with one of the `listed` fingerprints. Call before submitting a share, because a receipt signed by
+ * another key is rejected.
  * @throws QuorateError `key-unusable`.
  */
 export function chooseReceiptSigningKey(
   { name, signingKeys }: JoiningCustodian,
-  listed: string | undefined,
+  listedKeys: readonly string[],
 ): CustodianReceiptSigningKey {
-  const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
+  const [listed] = listedKeys;
+  const [match] = listedKeys.flatMap((one) => signingKeys.filter(({ fingerprint }) => fingerprint === one));
   if (match !== undefined) return match;
   const [firstKey] = signingKeys;
   throw new QuorateError('key-unusable', `${firstKey?.label ?? 'this'} is not the SSH key registered for ${name}`, {
     hint:
       listed === undefined
         ? 'No SSH key is registered. Add yours to the custodian roster with custodian enroll --ssh-key.'
-        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${firstKey?.fingerprint ?? 'different'}.`,
+        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${firstKey?.fingerprint ?? 'different'}. If you have lost that key, see quorate help custodian recover.`,
   });
 }
-
-/** Returns the folder in which an interactive `join` keeps the receipts of one ceremony. */
-export const resolveCustodianReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: CeremonyInvitation): string =>
-  join(home, 'ceremonies', ceremony);
 
 /**
  * Opens the journal of one invitation. A journal started by either form of `join` is continued by the other, because a
@@ -134,9 +130,12 @@ export async function openShareSubmissionJournal(
   preferred: 'here' | 'home',
 ): Promise<ShareSubmissionJournal> {
   const name = buildCustodianReceiptFileName(invitation, participant.name);
-  const files = { here: join(cwd, name), home: join(resolveCustodianReceiptFolder(participant, invitation), name) };
+  const files = {
+    here: join(cwd, name),
+    home: join(resolveJoinedCeremonyFolder(participant.home, invitation.ceremony), name),
+  };
   const existingFile = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
   if (existingFile === undefined && preferred === 'home')
-    await ensurePrivateFolder(resolveCustodianReceiptFolder(participant, invitation));
+    await ensurePrivateFolder(resolveJoinedCeremonyFolder(participant.home, invitation.ceremony));
   return createShareSubmissionJournal(existingFile ?? files[preferred], invitation);
 }

@@ -1,9 +1,9 @@
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { QuorateError } from '../../../core/errors.ts';
+import { QuorateError, rethrowUnexpected } from '../../../core/errors.ts';
 import { readTextFile } from '../../../core/files/files.ts';
-import { formatRelativePath } from '../../../core/text-layout.ts';
+import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import { type CeremonyInvitation, parseCeremonyInvitation } from '../../../ceremony-protocol/messages/invitation.ts';
 import { CustodianMessageChannels } from '../../joining/message-channels.ts';
 import { isSignedCeremonyInvitation, type SignedCeremonyInvitation } from '../../joining/invitation-inbox.ts';
@@ -20,6 +20,9 @@ import { CeremonyJoinSession } from './custodian-session.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 import { parseRemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
+import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
+import { resolveCustodianHome } from '../../store/home-folder.ts';
+import { hasCeremonyEnded } from '../../store/joined-ceremonies.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
@@ -48,6 +51,13 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
     const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
     if (options.once || !isSignedCeremonyInvitation(first) || first.task.give === 'backup-piece') {
       await joinOneStep(context, keys, first, options);
+      return;
+    }
+    if (hasCeremonyEnded(resolveCustodianHome(context.env), first.ceremony)) {
+      const { ceremony } = first;
+      context.output.result({ ceremony, state: 'complete' }, () =>
+        wrapLines(`This invitation is old: the ceremony ${ceremony} is already complete. Nothing was changed.`),
+      );
       return;
     }
     channels.inbox.addInvitation(first);
@@ -96,12 +106,13 @@ async function joinSession(
     const { cluster, namespace } = joinContext.script;
     const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
     assertIsCustodian(joinContext, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
+    assertInvitationCurrent(joinContext.participant.home, invitation);
     context.prompts.quiet(true);
-    await showAndConfirmCeremonyOverview(joinContext, invitation, ownRoster);
+    const review = await showAndConfirmCeremonyOverview(joinContext, invitation, ownRoster);
     channels.mailbox = undefined;
     const result = await new CeremonyJoinSession(joinContext, invitation, {
       channels,
-      ownRoster,
+      review,
       source: options.source,
     }).run();
     if (result.kind === 'ended') return undefined;
@@ -146,7 +157,7 @@ function assertIsCustodian(
 }
 
 async function waitInFolder(
-  { output, prompts, cwd }: CommandContext,
+  context: CommandContext,
   channels: CustodianMessageChannels,
   folder: string,
   { once }: CeremonyJoinOptions,
@@ -160,14 +171,33 @@ async function waitInFolder(
       },
     );
   }
+  const { output, prompts, cwd } = context;
+  const ownClusters = Object.keys((await context.config())?.clusters ?? {});
   for (let polls = 0; ; polls += 1) {
     await channels.poll();
-    const running = channels.inbox.running();
-    if (running !== undefined) return running;
+    const running = channels.inbox.running((one) => findOwnCluster(one, ownClusters));
+    const choices = running.map((value) => ({
+      name: `${findOwnCluster(value, ownClusters) ?? ''}: ${value.ceremony}`,
+      value,
+    }));
+    if (choices.length > 1)
+      return prompts.choose('Several ceremonies use this folder. Which one do you join?', choices);
+    if (running[0] !== undefined) return running[0];
     if (polls === 0) output.say(`Waiting for an invitation in ${formatRelativePath(cwd, folder)}`);
     const line = await prompts.pasted(POLL_INTERVAL_MS);
     if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation arrived');
     if (line !== undefined) channels.inbox.add(line);
+  }
+}
+
+/** Returns the invitation's cluster, unless the custodian's quorate.yaml lists only other clusters. */
+function findOwnCluster({ script }: CeremonyInvitation, ownClusters: readonly string[]): string | undefined {
+  try {
+    const { cluster } = parseRemoteScript(script);
+    return ownClusters.length === 0 || ownClusters.includes(cluster) ? cluster : undefined;
+  } catch (error) {
+    rethrowUnexpected(error);
+    return undefined;
   }
 }
 

@@ -15,7 +15,6 @@ import {
 import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../../wallet/backup/passphrase-pieces.ts';
 import { loadConfiguredWallet } from '../../../wallet/cli/load-wallet.ts';
 import { sha256 } from '../../../wallet/shares/envelope.ts';
-import type { RestoreMpcShareScript } from '../../../ceremony-protocol/scripts/restore-share.ts';
 import { type CeremonyInvitation, deriveVerificationWords } from '../../../ceremony-protocol/messages/invitation.ts';
 import { buildShareSubmissionReceipt } from '../../joining/build-custodian-receipt.ts';
 import { createShareSubmissionJournal, buildCustodianReceiptFileName } from '../../joining/share-submission-journal.ts';
@@ -24,9 +23,14 @@ import type { CustodianTask } from '../../../ceremony-protocol/messages/custodia
 import { readShareSource } from '../../cli/share-sources.ts';
 import type { JoinSingleCeremonyStepOptions } from './join-single-ceremony-step.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
-import { showCustodianReceipt } from './show-signed-receipt.ts';
-import { confirmVerificationWords } from './show-invitation.ts';
+import { showCustodianReceipt, describeEarlierAnswer } from './show-signed-receipt.ts';
+import { reviewScript, confirmSingleStep, showCeremonyScript } from './show-invitation.ts';
 import type { RemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
+import { printIndented } from '../../../cli/terminal/print-indented.ts';
+import { describeShareUse } from '../../decision/describe-share-use.ts';
+import { requireShareUse } from '../../decision/require-share-use.ts';
+import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
+import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../record/signatures.ts';
 
 type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
@@ -49,15 +53,7 @@ export async function joinShareRestoreCeremony(
   const signedManifest = parseBackupManifest(task.manifest.text, task.manifest.signature);
   const { header } = signedManifest.manifest;
 
-  if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
-    throw new QuorateError(
-      'invitation-invalid',
-      'the ceremony invitation requests a different backup from the one in the ceremony script',
-      {
-        hint: "Do not send your part of the passphrase that decrypts the MPC node's backup. Call the administrator.",
-      },
-    );
-  }
+  assertInvitationCurrent(participant.home, invitation);
   const { wallet } = await loadConfiguredWallet(context, header.wallet, { 'accept-shared-root': true });
   verifyBackupManifest(wallet, signedManifest);
   verifyPassphrasePieceRequest(wallet, signedManifest, task);
@@ -78,22 +74,42 @@ export async function joinShareRestoreCeremony(
   );
   const savedState = await journal.read();
   if (savedState.kind === 'done') {
+    printIndented(context.output, describeEarlierAnswer(savedState.body));
     showCustodianReceipt(context, journal, savedState.body, savedState.line);
     return;
   }
   showRequest(context, invitation, script, signedManifest);
-  await confirmVerificationWords(context, invitation, options.words);
+  const review = await reviewScript(context, invitation, options);
+  const own = {
+    script,
+    review,
+    roster: undefined,
+    peers: [],
+    namespaces: [],
+    share: 'unlisted',
+    backup: header,
+  } as const;
+  const use = requireShareUse(invitation, own, { seals: [] });
+  await confirmSingleStep(context, invitation, describeShareUse(use, header.wallet), options.words);
   const piece = await readPiece(context, options, task, custodian);
   try {
     const { x } = identifyPassphrasePieceOwner(signedManifest.manifest, piece, custodian.name);
     const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
-    const body = buildShareSubmissionReceipt({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
+    const body = buildShareSubmissionReceipt(
+      { invitation, custodian: custodian.name, review, signsRecord: false },
+      x,
+      custodian.piece,
+      { said },
+    );
     const bodyWithPiece = { ...body, piece: await encryptPassphrasePiece(task, piece) };
     showCustodianReceipt(
       context,
       journal,
       bodyWithPiece,
-      await journal.done(bodyWithPiece, await key.sign(serialiseCustodianReceiptBody(bodyWithPiece))),
+      await journal.done(
+        bodyWithPiece,
+        await key.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, serialiseCustodianReceiptBody(bodyWithPiece)),
+      ),
     );
   } finally {
     piece.wipe();
@@ -126,7 +142,7 @@ async function readPiece(
 function showRequest(
   { output }: CommandContext,
   invitation: CeremonyInvitation,
-  script: RestoreMpcShareScript,
+  script: RemoteScript,
   { manifest }: SignedBackupManifest,
 ): void {
   const { wallet, node, epoch } = manifest.header;
@@ -136,7 +152,7 @@ function showRequest(
     ['backup', `${node} of ${wallet}, key share epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
     [
       'purpose',
-      script.trial
+      'trial' in script && script.trial
         ? 'a trial restore: the share is only decrypted and verified'
         : 'the share is restored to the MPC node',
     ],
@@ -145,6 +161,7 @@ function showRequest(
   ] as const;
   output.say();
   output.say(output.paint.strong(script.title));
+  showCeremonyScript(output, invitation.script);
   output.say();
   for (const line of rows.flatMap(([label, text]) => wrapWithHangingIndent(`  ${label.padEnd(13)}`, text)))
     output.say(line);

@@ -5,15 +5,20 @@ import { createShareSubmissionJournal } from '../../joining/share-submission-jou
 import type { ShareSource } from '../../cli/share-sources.ts';
 import { CustodianShareReader } from './read-share.ts';
 import { openShareSubmissionJournal } from './identify-custodian.ts';
-import { showCustodianReceipt } from './show-signed-receipt.ts';
-import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
+import { showCustodianReceipt, describeEarlierAnswer } from './show-signed-receipt.ts';
+import { showCeremonyInvitation, reviewScript, confirmSingleStep } from './show-invitation.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { printIndented } from '../../../cli/terminal/print-indented.ts';
+import { describeShareUse } from '../../decision/describe-share-use.ts';
 
 export interface JoinSingleCeremonyStepOptions {
   readonly source?: ShareSource | undefined;
   readonly words?: string | undefined;
   readonly receipt?: string | undefined;
   readonly keep?: string | undefined;
+  /** The hash of a script that is not among the reviewed files. */
+  readonly acceptScript?: string | undefined;
 }
 
 /** Responds to one invitation and prints the receipt for the custodian to deliver. */
@@ -22,19 +27,24 @@ export async function joinSingleCeremonyStep(
   invitation: CeremonyInvitation,
   options: JoinSingleCeremonyStepOptions,
 ): Promise<void> {
-  const { context, participant } = joinContext;
+  const { context, participant, script } = joinContext;
   const { source, receipt: file } = options;
   const journal =
     file === undefined
       ? await openShareSubmissionJournal(context, participant, invitation, 'here')
       : createShareSubmissionJournal(file, invitation);
+  const isAnswered = ['done', 'answered'].includes((await journal.read()).kind);
+  if (!isAnswered) showCeremonyInvitation(context.output, invitation, script, participant.name);
+  const review = isAnswered ? 'unreviewed' : await reviewScript(context, invitation, options);
   const shareReader = new CustodianShareReader(context, participant);
   try {
     const receipt = await answerCeremonyInvitation(joinContext, invitation, {
       journal,
-      async review(invitationContext, serverState) {
-        showCeremonyInvitation(context.output, invitationContext, serverState);
-        await confirmVerificationWords(context, invitation, options.words);
+      review,
+      signsRecord: false,
+      async confirm(use) {
+        const target = formatClusterOrNamespaceName(script.cluster, invitation.namespace);
+        await confirmSingleStep(context, invitation, describeShareUse(use, target), options.words);
       },
       readShare: (request) =>
         source === undefined ? shareReader.read(request) : shareReader.readNamed(source, request),
@@ -46,6 +56,7 @@ export async function joinSingleCeremonyStep(
         );
       },
     });
+    if (isAnswered) printIndented(context.output, describeEarlierAnswer(receipt.body));
     showCustodianReceipt(context, journal, receipt.body, receipt.line);
   } finally {
     shareReader.wipe();

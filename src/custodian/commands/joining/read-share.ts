@@ -4,23 +4,30 @@ import { rethrowUnexpected } from '../../../core/errors.ts';
 import { readFileWithLimit } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { findCustodianShare } from '../../store/share-store.ts';
-import { findRosterEntryByCustodian } from '../../joining/consent-to-submit-share.ts';
 import { validateShareAgainstRoster } from '../../../ceremony-protocol/roster/validate-share.ts';
 import { type Roster, countShares } from '../../../ceremony-protocol/roster/schema.ts';
 import { parseShare, type Share } from '../../../ceremony-protocol/shares/share.ts';
 import { readShareFromPromptedPath, readShareSource, type ShareSource } from '../../cli/share-sources.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
+import { findRosterEntryByCustodian } from '../../../ceremony-protocol/roster/roster.ts';
+import type { ShareOrigin } from '../../decision/facts.ts';
 
 /** Error codes for which prompting again does not help. */
 const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
+
+const SHARE_PROMPT_LABELS: Readonly<Record<ShareOrigin, string>> = {
+  current: 'share',
+  previous: 'share of an earlier generation',
+  new: 'new share',
+  unlisted: 'share',
+};
 
 export interface RequestedShare {
   readonly roster: Roster;
   readonly otherRosters: readonly Roster[];
   /** The names of the cluster to which the share would go, from the custodian's own configuration. */
   readonly clusterNames: readonly string[];
-  /** The invitation's description of the shares, such as `the old shares`. */
-  readonly wanted: string;
+  readonly origin: ShareOrigin;
 }
 
 /** Reads the custodian's share from the share store, the named file or a prompt. */
@@ -85,7 +92,7 @@ export class CustodianShareReader {
     const { prompts, cwd, signal } = this.#context;
     const { name, gpg } = this.#participant;
     prompts.quiet(true);
-    const shareLabel = request.wanted.replace(/^the /, '').replace(/shares$/, 'share');
+    const shareLabel = SHARE_PROMPT_LABELS[request.origin];
     let text = await prompts.secret(`${name}, your ${shareLabel} (hidden; leave it empty to give a file)`, {
       instead: '--share-file FILE',
     });

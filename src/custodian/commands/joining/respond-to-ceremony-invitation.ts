@@ -1,10 +1,13 @@
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { QuorateError } from '../../../core/errors.ts';
 import { saveCustodianShare } from '../../store/share-store.ts';
 import type { CeremonyInvitation } from '../../../ceremony-protocol/messages/invitation.ts';
-import { findRosterEntryByCustodian } from '../../joining/consent-to-submit-share.ts';
-import { resumeShareSubmission, submitCustodianShare } from '../../joining/submit-share.ts';
+import {
+  resumeShareSubmission,
+  submitCustodianShare,
+  type ShareSubmissionResponses,
+  describeLostResponse,
+} from '../../joining/submit-share.ts';
 import { assertShareNotAlreadyHeld } from '../../joining/reject-reused-share.ts';
 import {
   findOwnEncryptedShare,
@@ -12,12 +15,12 @@ import {
   buildShareSubmissionReceipt,
   validateInvitationRoster,
 } from '../../joining/build-custodian-receipt.ts';
-import type { ShareSubmissionJournal } from '../../joining/share-submission-journal.ts';
-import { verifyKeyOperationMatchesScript } from '../../joining/verify-key-operation-matches-script.ts';
+import { type ShareSubmissionJournal, buildCustodianReceiptFileName } from '../../joining/share-submission-journal.ts';
 import {
   verifyClusterMatchesInvitation,
-  resolveInvitationNamespace,
   type InvitationContext,
+  assertInvitationCurrent,
+  StaleInvitationError,
 } from '../../joining/verify-cluster.ts';
 import {
   type CustodianReceiptBody,
@@ -29,11 +32,19 @@ import {
   resolveCeremonyClusterOrNamespace,
   assertCeremonyScriptNamespaceMatches,
   assertNamespaceSealStatusReadable,
+  type CeremonyClusterOrNamespace,
 } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import type { CustodianAuthenticator } from './custodian-auth.ts';
 import type { RequestedShare } from './read-share.ts';
 import { chooseReceiptSigningKey, listInvitedCustodians, type JoiningCustodian } from './identify-custodian.ts';
 import type { RemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
+import { findRosterEntryByCustodian } from '../../../ceremony-protocol/roster/roster.ts';
+import type { ScriptReview, ShareUse } from '../../decision/facts.ts';
+import { readServerFacts } from '../../decision/read-server-facts.ts';
+import { requireShareUse } from '../../decision/require-share-use.ts';
+import { findShareOrigin } from '../../joining/share-origin.ts';
+import { saveJoinedCeremonyFile } from '../../store/joined-ceremonies.ts';
+import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../record/signatures.ts';
 
 /** The parts of a `ceremony join` that are the same for every invitation. */
 export interface CeremonyJoinContext {
@@ -47,8 +58,10 @@ export interface CeremonyJoinContext {
 
 interface StepOptions {
   readonly journal: ShareSubmissionJournal;
-  /** Called after the servers are checked and before the share is read. Throws to refuse. */
-  readonly review?: (invitationContext: InvitationContext, serverState: readonly string[]) => Promise<void>;
+  readonly review: ScriptReview;
+  readonly signsRecord: boolean;
+  /** Asks the custodian to agree to the use that the decision allows, before the share is read. Throws to refuse. */
+  readonly confirm: (use: ShareUse) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: RequestedShare) => Promise<Share>;
   /** Called after the share is read, just before it is sent. Throws if the share is no longer needed. */
@@ -63,8 +76,8 @@ export interface SignedCustodianReceipt {
 }
 
 /**
- * Responds to one invitation: checks the servers, submits the share and signs the receipt. Each stage is journaled
- * before the next begins, so that a second call resumes and never submits a share that would count twice.
+ * Responds to one invitation: decides, asks the custodian, submits the share and signs the receipt. Each stage is
+ * journaled before the next begins, so that a second call resumes and never submits a share that would count twice.
  */
 export async function answerCeremonyInvitation(
   joinContext: CeremonyJoinContext,
@@ -72,75 +85,86 @@ export async function answerCeremonyInvitation(
   options: StepOptions,
 ): Promise<SignedCustodianReceipt> {
   const { context, participant, script, cluster, login } = joinContext;
-  const { journal } = options;
-  const { signal } = context;
-  const configuredNamespaces = (cluster.config?.namespaces ?? []).map(({ path }) => path);
-  const namespace = resolveInvitationNamespace(invitation, script, configuredNamespaces);
-  assertCeremonyScriptNamespaceMatches(cluster, namespace);
-  const target = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, (peer) =>
+  const { journal, review, signsRecord } = options;
+  const { name: custodian, home } = participant;
+  assertInvitationCurrent(home, invitation);
+  assertCeremonyScriptNamespaceMatches(cluster, invitation.namespace);
+  const target = await resolveCeremonyClusterOrNamespace(context, cluster, invitation.namespace, (peer) =>
     login.login(peer, invitation),
   );
-  const custodian = participant.name;
-  const invitationContext: InvitationContext = {
-    invitation,
-    script,
-    custodian,
-    cluster: target.cluster,
-    signal,
-    login: target.login,
-  };
-  const roster =
-    invitation.task.give === 'proof' ? undefined : validateInvitationRoster(invitationContext, target.roster);
-  const message = roster === undefined ? findOwnEncryptedShare(invitationContext) : undefined;
-  // A rotation's script may leave out the SSH key of a custodian who keeps the one in the roster.
-  const listedFingerprint = listInvitedCustodians(invitation, script).find(({ name }) => name === custodian)?.ssh;
-  const key = chooseReceiptSigningKey(
-    participant,
-    listedFingerprint ?? findRosterEntryByCustodian(target.roster, custodian)?.ssh,
-  );
-  const sign = async (body: CustodianReceiptBody): Promise<SignedCustodianReceipt> => ({
-    body,
-    line: await journal.done(body, await key.sign(serialiseCustodianReceiptBody(body))),
-  });
+  const { signal } = context;
+  const step: Step = { ...target, invitation, script, custodian, signal, review, signsRecord };
+  if (invitation.task.give === 'proof') findOwnEncryptedShare(step);
+  else validateInvitationRoster(step, target.roster);
+  // A rotation's script may replace a custodian's SSH key, or leave out the one in the roster.
+  const listedKeys = [
+    ...listInvitedCustodians(invitation, script).filter(({ name }) => name === custodian),
+    findRosterEntryByCustodian(target.roster, custodian),
+  ].flatMap((one) => one?.ssh ?? []);
+  const key = chooseReceiptSigningKey(participant, listedKeys);
 
-  const savedState = await journal.read();
-  if (savedState.kind === 'done') return savedState;
-  if (savedState.kind === 'answered') return sign(savedState.body);
-  await assertNamespaceSealStatusReadable(target, signal);
-  const statuses = await verifyClusterMatchesInvitation(invitationContext);
-  const serverState =
-    savedState.kind === 'sending' ? [] : await verifyKeyOperationMatchesScript(invitationContext, statuses);
-  await options.review?.(invitationContext, serverState);
-
-  const { otherRosters = [] } = target;
-  const clusterNames = [target.cluster.name, target.roster?.cluster ?? target.cluster.name];
-  let body: CustodianReceiptBody;
-  if (message !== undefined)
-    body = await proveShare(participant, invitationContext, message.ciphertext, { ...options, otherRosters });
-  else if (roster === undefined)
-    throw new QuorateError('bug', 'the ceremony invitation requests neither a share nor a decryption test');
-  else {
-    const { wanted } = invitation;
-    const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });
-    try {
-      if (savedState.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
-      await journal.sending();
-      const responses =
-        savedState.kind === 'sending'
-          ? await resumeShareSubmission(invitationContext, share)
-          : await submitCustodianShare(invitationContext, share);
-      body = buildShareSubmissionReceipt(
-        invitationContext,
-        share.x,
-        findRosterEntryByCustodian(roster, custodian)?.fingerprint.sha256 ?? '',
-        responses,
-      );
-    } finally {
-      share.bytes.wipe();
-    }
-  }
+  const saved = await journal.read();
+  if (saved.kind === 'done') return saved;
+  const body = saved.kind === 'answered' ? saved.body : await useShare(participant, step, options, saved.kind);
   await journal.answered(body);
-  return sign(body);
+  const signature = await key.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, serialiseCustodianReceiptBody(body));
+  const line = await journal.done(body, signature);
+  // A single step writes its receipt elsewhere. This copy lets the custodian check the record later.
+  await saveJoinedCeremonyFile(
+    home,
+    invitation.ceremony,
+    buildCustodianReceiptFileName(invitation, custodian),
+    `${line}\n`,
+  );
+  return { body, line };
+}
+
+type Step = InvitationContext & CeremonyClusterOrNamespace;
+
+async function decide(participant: JoiningCustodian, step: Step): Promise<ShareUse> {
+  const { invitation, script, review, roster, cluster } = step;
+  await assertNamespaceSealStatusReadable(step, step.signal);
+  const server = await readServerFacts(step, invitation.task, await verifyClusterMatchesInvitation(step));
+  const share = await findShareOrigin(participant, invitation, roster);
+  const peers = cluster.peers.map(({ name }) => name);
+  return requireShareUse(
+    invitation,
+    { script, review, roster, share, peers, namespaces: cluster.namespaces ?? [] },
+    server,
+  );
+}
+
+async function useShare(
+  participant: JoiningCustodian,
+  step: Step,
+  options: StepOptions,
+  progress: 'nothing' | 'sending',
+): Promise<CustodianReceiptBody> {
+  const { invitation, cluster, otherRosters } = step;
+  const { x = '', fingerprint } = findRosterEntryByCustodian(invitation.roster, step.custodian) ?? {};
+  const toReceipt = (responses: ShareSubmissionResponses): CustodianReceiptBody =>
+    buildShareSubmissionReceipt(step, x, fingerprint?.sha256 ?? '', responses);
+  let use: ShareUse;
+  try {
+    use = await decide(participant, step);
+  } catch (error) {
+    // The share of the interrupted attempt may have completed the operation.
+    if (progress === 'sending' && error instanceof StaleInvitationError)
+      return toReceipt(describeLostResponse(step, invitation.task.give));
+    throw error;
+  }
+  await options.confirm(use);
+  if (use.use === 'decrypt') return proveShare(participant, step, use, options);
+  const roster = validateInvitationRoster(step, step.roster);
+  const clusterNames = [cluster.name, step.roster?.cluster ?? cluster.name];
+  const share = await options.readShare({ roster, otherRosters, clusterNames, origin: use.share });
+  try {
+    if (progress === 'nothing' && use.use !== 'compare') await options.waitForTurn?.();
+    await options.journal.sending();
+    return toReceipt(await (progress === 'sending' ? resumeShareSubmission : submitCustodianShare)(step, use, share));
+  } finally {
+    share.bytes.wipe();
+  }
 }
 
 /**
@@ -149,11 +173,12 @@ export async function answerCeremonyInvitation(
  */
 async function proveShare(
   { keys, home, name: holder }: JoiningCustodian,
-  invitationContext: InvitationContext,
-  ciphertext: string,
-  { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
+  invitationContext: Step,
+  use: ShareUse,
+  { onNewShare }: StepOptions,
 ): Promise<CustodianReceiptBody> {
-  const message = new Uint8Array(Buffer.from(ciphertext, 'base64'));
+  const { roster, otherRosters } = invitationContext;
+  const message = new Uint8Array(Buffer.from(findOwnEncryptedShare(invitationContext).ciphertext, 'base64'));
   const share = await decryptIssuedShare(message, { kind: 'keys', keys });
   let body: CustodianReceiptBody;
   try {
@@ -161,13 +186,13 @@ async function proveShare(
       home,
       share,
       { cluster: invitationContext.cluster.name, ceremony: invitationContext.invitation.ceremony },
-      otherRosters,
+      [...otherRosters, ...(roster === undefined ? [] : [roster])],
     );
     body = buildShareDecryptionReceipt(
       invitationContext,
       share,
       message,
-      await submitCustodianShare(invitationContext, share),
+      await submitCustodianShare(invitationContext, use, share),
     );
   } finally {
     share.bytes.wipe();

@@ -1,15 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
-import { findCustodianShare } from '../../store/share-store.ts';
-import type { CustodianMessageChannels } from '../../joining/message-channels.ts';
-import {
-  describeWhyShareIsRequested,
-  findOldShareFingerprint,
-  isOldShareRejectionTest,
-} from '../../joining/consent-to-submit-share.ts';
+import { describeShareUse } from '../../decision/describe-share-use.ts';
+import type { ShareUse } from '../../decision/facts.ts';
+import { FinalTestConsent, listFinalTestsAfter, describeFinalTests } from '../../decision/final-test-consent.ts';
 import type { SignedCeremonyInvitation } from '../../joining/invitation-inbox.ts';
-import { RETIRE_OLD_SHARES_STEP } from '../../../ceremony-protocol/messages/custodian-receipt.ts';
-import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
+import type { CustodianMessageChannels } from '../../joining/message-channels.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
@@ -22,50 +18,32 @@ export type ShareConsentDecision = 'yes' | 'no' | 'withdrawn';
 export class ShareConsentPrompt {
   readonly #joinContext: CeremonyJoinContext;
   readonly #channels: CustodianMessageChannels;
-  readonly #ownRoster: Roster | undefined;
-  /** The fingerprint of the old share whose test the custodian has agreed to. Valid for one invitation. */
-  #oldShare: string | undefined;
+  readonly #finalTests = new FinalTestConsent();
 
-  constructor(joinContext: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
+  constructor(joinContext: CeremonyJoinContext, channels: CustodianMessageChannels) {
     this.#joinContext = joinContext;
     this.#channels = channels;
-    this.#ownRoster = ownRoster;
   }
 
-  async ask(invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
+  async ask(invitation: SignedCeremonyInvitation, use: ShareUse): Promise<ShareConsentDecision> {
     const { script, participant } = this.#joinContext;
-    const { name, keys } = participant;
-    const purpose = describeWhyShareIsRequested(invitation);
-    if (purpose === undefined) {
-      this.#say('Your share is decrypted and checked on this machine. It is not sent.');
+    const { keys } = participant;
+    const sentence = describeShareUse(use, formatClusterOrNamespaceName(script.cluster, invitation.namespace));
+    if (this.#finalTests.take(use)) {
+      this.#say(`As you agreed: ${sentence}`);
       return 'yes';
     }
-    const agreedFingerprint = this.#oldShare;
-    this.#oldShare = undefined;
-    if (agreedFingerprint !== undefined && isOldShareRejectionTest(invitation, name, agreedFingerprint)) {
-      this.#say(`As you agreed, your old share will be sent to the servers, ${purpose}.`);
-      return 'yes';
-    }
-    const oldShare = findOldShareFingerprint(invitation, script, this.#ownRoster, name);
-    this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${purpose}.`);
-    if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
+    this.#say(sentence);
+    if (use.use === 'compare' || use.use === 'decrypt') return 'yes';
+    const tests = listFinalTestsAfter(use, script);
+    if (tests.length > 0) this.#say(describeFinalTests(tests));
     let decision: ShareConsentDecision = 'yes';
     if (keys.needsPassphrase()) {
       this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
       await keys.unlock();
-    } else decision = await this.#confirm(oldShare === undefined ? 'Send it?' : 'Send both?', invitation);
-    if (decision === 'yes') this.#oldShare = oldShare;
+    } else decision = await this.#confirm('Send it?', invitation);
+    if (decision === 'yes') this.#finalTests.grant(tests);
     return decision;
-  }
-
-  /**
-   * Names the requested share. The share store decides whether it is the new one; the invitation's text is untrusted.
-   */
-  async #nameShare({ roster, ceremony, step }: SignedCeremonyInvitation): Promise<string> {
-    const { home, name } = this.#joinContext.participant;
-    if (roster === undefined) return 'share';
-    if ((await findCustodianShare(home, roster, name))?.ceremony === ceremony) return 'new share';
-    return step.id === RETIRE_OLD_SHARES_STEP ? 'old share' : 'share';
   }
 
   /** Asks for consent. The prompt is withdrawn once other custodians have submitted enough shares. */

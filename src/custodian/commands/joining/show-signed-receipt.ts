@@ -1,5 +1,5 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { formatRelativePath } from '../../../core/text-layout.ts';
+import { formatRelativePath, formatUtcMinute } from '../../../core/text-layout.ts';
 import type { ShareSubmissionJournal } from '../../joining/share-submission-journal.ts';
 import {
   formatPeerResponsesToSubmittedShare,
@@ -25,3 +25,7 @@ export function showCustodianReceipt(
     line,
   ]);
 }
+
+/** Keeps the saved responses of an earlier run from looking like the servers' current state. */
+export const describeEarlierAnswer = ({ time }: CustodianReceiptBody): string =>
+  `You answered this invitation on ${formatUtcMinute(time)} UTC. Nothing was sent now. The responses then were:`;

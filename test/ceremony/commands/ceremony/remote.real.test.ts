@@ -23,6 +23,7 @@ import { errorCode, quorate } from '../../../support/quorate.ts';
 import { OPEN, SEALED, sealAgain, standings } from '../../../support/sealed.ts';
 import { FLAVOUR } from '../../../support/server.ts';
 import { asks } from '../../../support/typing.ts';
+import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../../src/record/signatures.ts';
 
 /** Custodians in processes and terminals of their own, and an administrator who never sees a share. */
 
@@ -49,6 +50,8 @@ describe('an unseal', () => {
     await desk.waitFor('compare them by telephone');
 
     const first = joins(alice, file, '--once');
+    await first.waitFor(asks('The script above is NOT'));
+    first.enter('y');
     await first.waitFor(asks('Does the administrator read the same words'));
     expect(first.screen().replaceAll(/\s+/g, ' ')).toContain(words);
     first.enter('y');
@@ -60,7 +63,7 @@ describe('an unseal', () => {
 
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
-    const { parseCustodianReceipt, CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
+    const { parseCustodianReceipt, renderCustodianReceipt } =
       await import('../../../../src/ceremony-protocol/messages/custodian-receipt.ts');
     const { sshKeygen } = await (
       await import('../../../../src/core/programs/external-programs.ts')
