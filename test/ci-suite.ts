@@ -17,6 +17,7 @@ export const ON_BOTH_SERVERS = [
     'ceremony/commands/unseal-servers',
     'ceremony/kinds/root-token-unauthenticated',
     'ceremony/plan/apply-vault-api-writes',
+    'custodian/decision/dishonest-administrator',
     'database/setup/engines/postgresql',
     'edge/check',
     'wallet/commands/shares/setup',

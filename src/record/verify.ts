@@ -206,12 +206,12 @@ async function checkOutputs(
       note(`${sanitiseFileName(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
-  const differs = async (name: string, render: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
-    present.includes(name) && (await tryReadText(join(location.folder, name))) !== render(record.lines);
   const sessions = filterRecordLines(record.lines, 'ceremony.opened', 'ceremony.resumed');
   const isOwnBuild = build !== 'source' && sessions.every(({ quorate }) => quorate.build === build);
+  const differs = async (name: string, render: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
+    (isOwnBuild || present.includes(name)) && (await tryReadText(join(location.folder, name))) !== render(record.lines);
   const reportEdit = (name: string, alternative: string): void => {
-    if (isOwnBuild) fail(`${name} was edited`);
+    if (isOwnBuild) fail(`${name} was edited or removed`);
     else note(`${name} was written by another version of quorate, or edited: ${alternative} instead`);
   };
   if (record.faults.length === 0) {

@@ -1,11 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RecordEvent } from '../../src/record/events.ts';
 import { finaliseRecordFolder, hashCeremonyOutputs } from '../../src/record/output-checksums.ts';
-import { RECORD_FILE } from '../../src/record/folder.ts';
+import { RECORD_FILE, CEREMONY_SCRIPT_FILE } from '../../src/record/folder.ts';
 import { createRecord } from '../../src/record/recorder.ts';
 import { clock, opened } from './samples.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
+import { sha256 } from '../../src/record/line-format.ts';
 
 export interface MadeKey {
   readonly file: string;
@@ -27,14 +29,26 @@ export async function finishedCeremony(
   people: readonly Extract<RecordEvent, { event: 'participant' }>[],
   outputs: readonly string[],
 ): Promise<string> {
+  const withRole = (wanted: string) =>
+    people.flatMap(({ role, name, ssh }) =>
+      role === wanted ? [{ name, ...(ssh === undefined ? {} : { ssh: { fingerprint: ssh } }) }] : [],
+    );
+  const script = renderYaml({
+    ceremony: opened.kind,
+    cluster: opened.cluster,
+    administrator: withRole('administrator')[0],
+    witnesses: withRole('witness'),
+  });
+  writeFileSync(join(folder, CEREMONY_SCRIPT_FILE), script);
+  const first = { ...opened, script: sha256(script) };
   const recorder = await createRecord(join(folder, RECORD_FILE), { now: clock() });
-  for (const event of [opened, ...people, { event: 'note', text: 'Zoë said: "ça va", C:\\temp %s' } as const]) {
+  for (const event of [first, ...people, { event: 'note', text: 'Zoë said: "ça va", C:\\temp %s' } as const]) {
     await recorder.append(event);
   }
   await recorder.append({
     event: 'ceremony.closed',
     result: 'complete',
-    outputs: await hashCeremonyOutputs(folder, outputs),
+    outputs: await hashCeremonyOutputs(folder, [CEREMONY_SCRIPT_FILE, ...outputs]),
   });
   await recorder.close();
   await finaliseRecordFolder(folder);

@@ -32,7 +32,9 @@ interface Token {
 
 export class QuorumStorage {
   readonly #tokens = new Map<string, Token>();
-  readonly #stored = new Map<string, Body>();
+  readonly #stored = new Map<string, Body>([
+    ['sys/policies/acl/default', { policy: 'path "cubbyhole/*" { capabilities = ["read"] }' }],
+  ]);
   /** The roles that they are of. */
   readonly #secretIds = new Map<string, string>();
   /** Where the lock of ceremonies lies. */

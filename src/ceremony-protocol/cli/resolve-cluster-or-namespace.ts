@@ -5,7 +5,7 @@ import type { Roster } from '../roster/schema.ts';
 import type { CeremonyAdminSession, CommandContext } from '../../cli/command-context.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { type ConnectedCluster, findClustersByPeerAddresses } from '../../cli/connect-cluster.ts';
-import type { ClusterAccess } from '../cluster/cluster-access.ts';
+import { type ClusterAccess, formatClusterOrNamespaceName } from '../cluster/cluster-access.ts';
 
 /** The target of a ceremony: a cluster, or a sealable namespace in it. */
 export interface CeremonyClusterOrNamespace extends Omit<ClusterAccess, 'signal'> {
@@ -37,11 +37,6 @@ export async function resolveCeremonyClusterOrNamespace(
     enter: (innerNamespace) => resolveCeremonyClusterOrNamespace(context, cluster, innerNamespace, logIn),
     ...(await loadRosters(context, name, await findConfiguredClusterNameByAddress(context, cluster, namespace))),
   };
-}
-
-/** Returns the name of a cluster or namespace as rosters and messages show it. */
-export function formatClusterOrNamespaceName(cluster: string, namespace: string | undefined): string {
-  return namespace === undefined ? cluster : `${cluster}/${namespace}`;
 }
 
 /** Returns the roster path that quorate.yaml sets for the cluster or namespace. */

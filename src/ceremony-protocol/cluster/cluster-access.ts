@@ -25,3 +25,8 @@ export interface ClusterAccess {
    */
   login(peer: Peer): Promise<PeerSession>;
 }
+
+/** Returns the name of a cluster or namespace as rosters and messages show it. */
+export function formatClusterOrNamespaceName(cluster: string, namespace: string | undefined): string {
+  return namespace === undefined ? cluster : `${cluster}/${namespace}`;
+}

@@ -5,8 +5,9 @@ import { readTextFile } from '../../core/files/files.ts';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { loadRosters, formatClusterOrNamespaceName } from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { loadRosters } from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { shareInputOptions } from '../../custodian/cli/share-sources.ts';
+import { formatClusterOrNamespaceName } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 /** Options of the shorthand commands that run a ceremony, without the options for submitting shares. */
 export const ceremonyOptions = {

@@ -7,14 +7,12 @@ import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
 import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import {
-  findConfiguredClusterNameByAddress,
-  formatClusterOrNamespaceName,
-} from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { findConfiguredClusterNameByAddress } from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 import { formatShareProgressTable } from '../cli/share-progress-table.ts';
 import { shareInputOptions } from '../../custodian/cli/share-sources.ts';
+import { formatClusterOrNamespaceName } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 interface PeerStateRow {
   readonly name: string;

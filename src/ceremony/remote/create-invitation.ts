@@ -13,7 +13,7 @@ import {
   getCeremonyOpenedEvent,
 } from '../../record/events.ts';
 import { findAdministrator } from '../../record/participants.ts';
-import { CEREMONY_SCRIPT_FILE, RECORD_FILE } from '../../record/folder.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
@@ -28,7 +28,7 @@ import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './auto
 import { getRequestedKeyOperationKind, type CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
 import { restrictCustodianTokensToCurrentOperation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
-import { readRecord } from '../../record/read.ts';
+import { sha256, canonicalJson } from '../../record/line-format.ts';
 
 const REVOCATIONS_CHECK = 'tickets-revoked';
 /** The caveat about tickets that the record and its report contain. */
@@ -115,7 +115,7 @@ export async function createCeremonyInvitation(
     ...omitUndefined({ roster: set.roster }),
     rehearsal: ceremony.includes('-rehearsal-'),
     ...omitUndefined({ generation, tickets: remote.tickets?.tickets }),
-    head: (await readRecord(join(run.folder, RECORD_FILE))).head,
+    head: sha256(canonicalJson(run.events.at(-1) ?? {})),
     expires: new Date(Date.now() + INVITATION_LIFETIME_MS).toISOString(),
   };
   const invitation = remote.key.sign('invitation', normaliseCeremonyInvitation(draft));

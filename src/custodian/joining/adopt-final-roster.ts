@@ -1,9 +1,9 @@
-import { formatClusterOrNamespaceName } from '../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { findRosterEntryByCustodian } from '../../ceremony-protocol/roster/roster.ts';
 import { type Roster, countShares } from '../../ceremony-protocol/roster/schema.ts';
 import { listCeremonyScriptCustodians } from '../../ceremony-protocol/scripts/common-fields.ts';
 import type { RemoteScript } from '../../ceremony-protocol/scripts/remote-scripts.ts';
 import { findCustodianShare, readLastCeremonyRoster, saveLastCeremonyRoster } from '../store/share-store.ts';
+import { formatClusterOrNamespaceName } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 interface CompletedCeremony {
   readonly ceremony: string;

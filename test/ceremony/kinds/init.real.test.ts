@@ -13,7 +13,7 @@ import {
   peersOf,
   prepareCeremony,
 } from '../../support/ceremony.ts';
-import { expectComplete } from '../../support/completion.ts';
+import { expectComplete, rootTokenOf, eventsOf } from '../../support/completion.ts';
 import { callPeer, freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
@@ -21,6 +21,7 @@ import { describeOn } from '../../support/only-on.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
 import { verifyAgainstAuditLogs } from '../../../src/record/audit/verify.ts';
 import { openAuditLog } from '../../../src/vault/audit/read.ts';
+import { findRecordedChecks, filterRecordLines } from '../../../src/record/events.ts';
 
 let crew: Crew;
 
@@ -52,8 +53,55 @@ describe('init', () => {
       expect((await stat(join(folder, name))).mode & 0o777, name).toBe(0o600);
     }
     expect(events.find((one) => one.event === 'check' && one.code === 'root-tokens')).toMatchObject({ ok: true });
+    expect(findRecordedChecks(events, 'inventory')).toMatchObject([{ ok: true }]);
+    expect(filterRecordLines(events, 'exception')).toEqual([]);
     const roster = await readFile(join(folder, 'roster.yaml'), 'utf8');
     expect(roster).toContain('seal: shamir');
+  });
+
+  it('revokes or reports all that the administrator added with the initial root token', async () => {
+    const cluster = await freshCluster({ peers: 1 });
+    const policy = 'path "*" { capabilities = ["create", "read", "update", "delete", "list", "sudo"] }';
+    const additions = {
+      'sys/policies/acl/operations': { policy },
+      'sys/auth/back-door': { type: 'userpass' },
+      'auth/back-door/users/erin': { password: 'a test', token_policies: ['operations'] },
+      'auth/approle/role/spare': { token_policies: ['operations'] },
+      'auth/token/roles/spare': { allowed_policies: ['operations'] },
+      'sys/mounts/spare': { type: 'kv' },
+      'identity/entity/name/erin': { policies: ['operations'] },
+      'identity/group/name/friends': { policies: ['operations'] },
+      'sys/policies/acl/default': { policy },
+      'sys/policies/acl/ceremony': { policy: `${CEREMONY_POLICY}\n${policy}` },
+      'auth/approle/role/ceremony/secret-id': {},
+    };
+    let kept = '';
+    const act = async (): Promise<Record<string, string>> => {
+      const token = await rootTokenOf(ceremony.folder ?? '', crew);
+      for (const [path, body] of Object.entries(additions))
+        expect((await callPeer(cluster, 0, 'POST', path, { token, body })).status, path).toBeLessThan(300);
+      const created = await callPeer(cluster, 0, 'POST', 'auth/token/create-orphan', {
+        token,
+        body: { policies: ['operations'] },
+      });
+      kept = String(at(created.body, 'auth', 'client_token'));
+      return {};
+    };
+    const script = initScriptText(crew, { people: [{ before: 'revoke', say: 'All look away.' }] });
+    const ceremony = await prepareCeremony({
+      folder: await temporaryFolder(),
+      peers: peersOf(cluster),
+      crew,
+      script,
+      people: { act },
+    });
+    const events = await eventsOf((await ceremony.start()).folder);
+    expect((await callPeer(cluster, 0, 'GET', 'sys/mounts', { token: kept })).status).toBe(403);
+    const reported = filterRecordLines(events, 'exception').map(({ happened }) => happened.split(' ')[0]);
+    expect(reported.sort()).toEqual(
+      ['a', ...Object.keys(additions).map((path) => path.replace('/secret-id', ''))].sort(),
+    );
+    expect(findRecordedChecks(events, 'inventory')).toMatchObject([{ ok: false }]);
   });
 
   it('leaves a login with a password, when the script wants that', async () => {

@@ -180,8 +180,13 @@ async function checkDefaultPolicy(session: PeerSession, written: ReadonlySet<str
   const path = readPath('readAclPolicy', { name: 'default' });
   if (written.has(path)) return [];
   const { policy } = ((await session.read(path)) ?? {}) as { readonly policy?: unknown };
-  const rules = findHclBlocks(parseHcl(String(policy), path), 'path', 1).map(({ labels: [label = ''] }) => label);
-  return rules.filter((rule) => !DEFAULT_POLICY_PATH.test(rule)).map((rule) => `${path} has a rule for ${rule}`);
+  try {
+    const rules = findHclBlocks(parseHcl(String(policy), path), 'path', 1).map(({ labels: [label = ''] }) => label);
+    return rules.filter((rule) => !DEFAULT_POLICY_PATH.test(rule)).map((rule) => `${path} has a rule for ${rule}`);
+  } catch (error) {
+    if (!isQuorateError(error, 'document-invalid')) throw error;
+    return [`${path} cannot be read as the server's default policy`];
+  }
 }
 
 /** The ceremony creates one secret ID, for its own role. Any other would log in with the policies of a reviewed role. */

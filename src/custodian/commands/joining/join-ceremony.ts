@@ -8,10 +8,7 @@ import { type CeremonyInvitation, parseCeremonyInvitation } from '../../../cerem
 import { CustodianMessageChannels } from '../../joining/message-channels.ts';
 import { isSignedCeremonyInvitation, type SignedCeremonyInvitation } from '../../joining/invitation-inbox.ts';
 import { type CustodianKeys, openCustodianKeys } from '../../cli/custodian-keys.ts';
-import {
-  loadRosters,
-  formatClusterOrNamespaceName,
-} from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
+import { loadRosters } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { CustodianAuthenticator } from './custodian-auth.ts';
 import { joinSingleCeremonyStep, type JoinSingleCeremonyStepOptions } from './join-single-ceremony-step.ts';
 import { showAndConfirmCeremonyOverview } from './confirm-ceremony-overview.ts';
@@ -23,6 +20,7 @@ import { parseRemoteScript } from '../../../ceremony-protocol/scripts/remote-scr
 import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
 import { resolveCustodianHome } from '../../store/home-folder.ts';
 import { hasCeremonyEnded } from '../../store/joined-ceremonies.ts';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
 
 const POLL_INTERVAL_MS = 1000;
 

@@ -8,9 +8,9 @@ import { openShareSubmissionJournal } from './identify-custodian.ts';
 import { showCustodianReceipt, describeEarlierAnswer } from './show-signed-receipt.ts';
 import { showCeremonyInvitation, reviewScript, confirmSingleStep } from './show-invitation.ts';
 import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
-import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
 import { describeShareUse } from '../../decision/describe-share-use.ts';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
 
 export interface JoinSingleCeremonyStepOptions {
   readonly source?: ShareSource | undefined;

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
 import { describeShareUse } from '../../decision/describe-share-use.ts';
 import type { ShareUse } from '../../decision/facts.ts';
@@ -7,6 +6,7 @@ import { FinalTestConsent, listFinalTestsAfter, describeFinalTests } from '../..
 import type { SignedCeremonyInvitation } from '../../joining/invitation-inbox.ts';
 import type { CustodianMessageChannels } from '../../joining/message-channels.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Input is dropped for this long after a prompt is withdrawn, so that a late answer cannot go to the next prompt. */

@@ -7,12 +7,12 @@ import {
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
-import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts';
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
 import type { RemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
 import type { ScriptReview } from '../../decision/facts.ts';
 import { abbreviateScriptHash } from '../../decision/require-share-use.ts';
 import { findReviewedScript } from '../../joining/review-script.ts';
+import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
 
 /** Prints the invitation for the custodian to review before any prompt. */
 export function showCeremonyInvitation(

@@ -1,7 +1,8 @@
+import { readFileSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { RecordLine } from '../../../../src/record/events.ts';
+import { type RecordLine, filterRecordLines } from '../../../../src/record/events.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../../../src/cli/connect-cluster.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { CEREMONY_POLICY, initScriptText, prepareCeremony, type TestCeremony } from '../../../support/ceremony.ts';
@@ -249,14 +250,34 @@ describe('an init that would leave no way back in', () => {
 });
 
 describe('the end of an init', () => {
-  it('is not there while somebody has another root token', async () => {
-    let other = '';
+  it('revokes a root token that was created outside it, and records that', async () => {
     const act = (): Promise<Record<string, string>> => {
-      other = servers.storage.makeToken(['root'], 'auth/token/create').accessor;
+      servers.storage.makeToken(['root'], 'auth/token/create');
       return Promise.resolve({});
     };
     const people = [{ before: 'way-back', say: 'All look away.' }];
     const ceremony = await prepare({ changes: { people }, people: { act } });
+    const { folder } = await ceremony.start();
+    expect(servers.storage.rootAccessors).toEqual([]);
+    expect(filterRecordLines(await eventsOf(folder), 'exception')).toMatchObject([
+      { decision: 'the token was revoked' },
+    ]);
+  });
+
+  it('is not there while another root token, created after the inventory, is valid', async () => {
+    let other = '';
+    const ceremony = await prepare();
+    servers.onRequest = (request) => {
+      if (
+        request === 'POST auth/token/revoke-self' &&
+        servers.storage.rootAccessors.length === 1 &&
+        ceremony.folder !== undefined &&
+        readFileSync(join(ceremony.folder, 'record.jsonl'), 'utf8').includes('"inventory"') &&
+        other === ''
+      )
+        other = servers.storage.makeToken(['root'], 'auth/token/create').accessor;
+      return undefined;
+    };
     expect(await codeOf(ceremony.start())).toBe('server-error');
     // Gone is gone, and one is left: a resume must see it again.
     expect(await codeOf(ceremony.resume())).toBe('server-error');
