@@ -99,6 +99,7 @@ const RECEIPT_INSTRUCTIONS = `
    receipt that saw another beginning of the record:
 
 for file in receipts/*.json; do
+  [ -e "$file" ] || continue
   name=$(basename "$file" .json)
   ssh-keygen -Y verify -f "$YOUR_SIGNERS" -I "\${name#*-}" -n quorate-receipt -s "$file.sig" < "$file"
   head=$(sed -n 's/.*"head":"\\(sha256:[0-9a-f]*\\)".*/\\1/p' "$file")

@@ -120,15 +120,16 @@ async function readSignedReceipt(
 
 async function checkKeyOwner(
   { folder, rosterKeys, allowedSigners, revokedKeys, sshKeygen, signal }: ReceiptsRequest,
-  { who, ssh, file }: ReceiptLine,
+  { who, ssh, file, time }: ReceiptLine,
 ): Promise<
   'custodian' | 'unknown' | "another person's key" | 'a key that your roster does not list' | 'a REVOKED key'
 > {
   const signature = join(folder, `${file}.sig`);
+  const at = new Date(time);
   const isName = (name: string): boolean => toSignatureFileBaseName(name) === toSignatureFileBaseName(who);
   // `verify` would reject a line that limits the key to the namespaces of records, as CHECK.txt once advised.
   const principals =
-    allowedSigners === undefined ? [] : await sshKeygen.findPrincipals({ allowedSigners, signature, signal });
+    allowedSigners === undefined ? [] : await sshKeygen.findPrincipals({ allowedSigners, signature, at, signal });
   const owners = [...principals, ...rosterKeys.flatMap((one) => (one.ssh === ssh ? [one.holder] : []))];
   for (const identity of principals) {
     if (allowedSigners === undefined || revokedKeys === undefined) break;
@@ -139,6 +140,7 @@ async function checkKeyOwner(
       namespace: CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
       signature,
       bytes,
+      at,
       signal,
     };
     if ((await sshKeygen.verify(signed)).ok && !(await sshKeygen.verify({ ...signed, revokedKeys })).ok)

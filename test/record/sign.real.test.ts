@@ -46,9 +46,11 @@ describe('stock tools', () => {
       'record.jsonl: OK',
       'report.html: OK',
       'roster.yaml: OK',
+      'script.yaml: OK',
       'shares/zoë.asc: OK',
       // By the record's last line.
       'roster.yaml: OK',
+      'script.yaml: OK',
       'shares/zoë.asc: OK',
     ]);
     expect(shell(made, chain)).toBe(`head ${head}\n`);

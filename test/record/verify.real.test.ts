@@ -11,10 +11,12 @@ afterAll(() => {
   rmSync(base, { recursive: true, force: true });
 });
 
+const SHARE_ENTRY_NOTE = "The record shows no share that was submitted from the administrator's machine.";
+
 describe('a good folder', () => {
   test('is verified, with the keys that the checker brings', async () => {
     const result = await verify(made, { require: ['administrator', 'witness'], head });
-    expect(result.findings.filter(({ severity }) => severity !== 'ok')).toEqual([]);
+    expect(result.findings.filter(({ severity }) => severity !== 'ok')).toMatchObject([{ message: SHARE_ENTRY_NOTE }]);
     expect(result).toMatchObject({ ok: true, rehearsal: false, head, events: 6 });
     expect(result.ceremony).toMatchObject({ id: opened.id, cluster: opened.cluster });
     expect(result.signers.map(({ name, signature, key }) => [name, signature, key])).toEqual([
@@ -184,10 +186,11 @@ describe('a harmed folder', () => {
   test('commands that were changed together with their sum', async () => {
     const folder = copy('other-commands');
     writeFileSync(join(folder, 'CHECK.txt'), 'echo Good\n');
-    const files = ['CHECK.txt', 'record.jsonl', 'report.html', 'roster.yaml', 'shares/zoë.asc'];
+    const files = ['CHECK.txt', 'record.jsonl', 'report.html', 'roster.yaml', 'script.yaml', 'shares/zoë.asc'];
     writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', files, { cwd: folder }));
     const notes = (await verify(folder)).findings.filter(({ severity }) => severity === 'note');
     expect(notes.map(({ message }) => message)).toEqual([
+      SHARE_ENTRY_NOTE,
       expect.stringMatching(/^CHECK\.txt was written by another version of quorate, or edited/),
     ]);
   });

@@ -9,13 +9,13 @@ import {
   type ScriptFormat,
 } from './common-fields.ts';
 
-const size = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
+const shareCountSchema = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
 
 /** Script fields common to root key and recovery key rotations. */
 export const ROTATION_SCRIPT_FIELDS = {
   ...COMMON_CEREMONY_SCRIPT_FIELDS,
-  shares: size,
-  threshold: size,
+  shares: shareCountSchema,
+  threshold: shareCountSchema,
   /** The custodians of the new shares. The current custodians are in the roster. */
   custodians: v.pipe(v.array(custodianSchema), v.minLength(1)),
   /** The folder for the snapshot taken before the final request, and statements on its retention and destruction. */

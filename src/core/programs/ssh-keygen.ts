@@ -62,6 +62,7 @@ export interface SshKeygen {
   findPrincipals(request: {
     readonly allowedSigners: string;
     readonly signature: string;
+    readonly at?: Date | undefined;
     readonly signal?: AbortSignal | undefined;
   }): Promise<readonly string[]>;
   /**
@@ -143,7 +144,7 @@ function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
       const args = [
         ...['-Y', 'verify', '-f', allowedSigners, '-I', identity, '-n', namespace, '-s', signature],
         ...(revokedKeys === undefined ? [] : ['-r', revokedKeys]),
-        ...(at === undefined ? [] : ['-O', `verify-time=${formatVerifyTime(at)}`]),
+        ...formatVerifyTimeOption(at),
       ];
       // ssh-keygen reads times without a zone as local time.
       return parseVerifyResult(await check(args, signal, { stdin: bytes, env: { TZ: 'UTC' } }));
@@ -154,9 +155,9 @@ function createRawSshKeygen(run: SubprocessRunner): SshKeygen {
       return parseVerifyResult(await check(args, signal, { stdin: bytes }));
     },
 
-    async findPrincipals({ allowedSigners, signature, signal }) {
-      const args = ['-Y', 'find-principals', '-f', allowedSigners, '-s', signature];
-      const { status, stdout } = await check(args, signal);
+    async findPrincipals({ allowedSigners, signature, at, signal }) {
+      const args = ['-Y', 'find-principals', '-f', allowedSigners, '-s', signature, ...formatVerifyTimeOption(at)];
+      const { status, stdout } = await check(args, signal, { env: { TZ: 'UTC' } });
       if (status !== 0) return [];
       return new TextDecoder()
         .decode(stdout)
@@ -180,7 +181,7 @@ function parseVerifyResult({ status, stdout }: SubprocessResult): VerifyResult {
   return key === undefined ? { ok: false } : { ok: true, key };
 }
 
-/** Formats a time as YYYYMMDDHHMMSS in UTC. */
-function formatVerifyTime(time: Date): string {
-  return time.toISOString().slice(0, 19).replaceAll(/[-:T]/g, '');
+/** The time is YYYYMMDDHHMMSS in UTC. */
+function formatVerifyTimeOption(time: Date | undefined): readonly string[] {
+  return time === undefined ? [] : ['-O', `verify-time=${time.toISOString().slice(0, 19).replaceAll(/[-:T]/g, '')}`];
 }

@@ -2,6 +2,8 @@ import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-t
 import type { RemoteScript } from '../../ceremony-protocol/scripts/remote-scripts.ts';
 import type { RotateRootKeyScript, RotateRecoveryKeyScript } from '../../ceremony-protocol/scripts/rotation.ts';
 import type { ShareUse, ShareRequest, OwnFacts, ServerFacts, OperationFacts, NewQuorum, ShareOrigin } from './facts.ts';
+import { findRosterEntryByCustodian } from '../../ceremony-protocol/roster/roster.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 
 /*
  * The one function that decides whether a custodian's share may be used. It is pure, and refuses every request that it
@@ -153,15 +155,19 @@ function examineRotation(
     'in-progress': operation !== undefined,
     ...(isRotationScript && purpose !== script.ceremony ? { task: false } : {}),
   };
-  // With auto-unseal, the server keeps the new root key to itself, whatever size was requested.
-  if (issuesNoShares)
+  if (issuesNoShares) {
+    // With auto-unseal, the server keeps the new root key to itself, and an honest request names no recipient.
+    const size = operation === undefined || (operation.shares <= 1 && operation.recipients.length === 0);
     return [
       { use: 'root-key-only', share, purpose, nonce },
-      { ...common, share: share !== 'previous' },
+      { ...common, size, share: share !== 'previous' },
     ];
+  }
 
   // A drill within a rotation repeats that rotation, so completing it achieves nothing that the script does not.
-  const [quorum, checks] = isRotationScript ? compareWithScript(script, operation) : compareWithRoster(own, operation);
+  const [quorum, checks] = isRotationScript
+    ? compareWithScript(script, own.roster, operation)
+    : compareWithRoster(own, operation);
   const isRightShare = {
     rotation: share === 'current' || share === 'unlisted',
     verification: isNotInRoster(share),
@@ -177,9 +183,14 @@ function examineRotation(
 
 function compareWithScript(
   { custodians = [], shares, threshold = 0 }: RotateRootKeyScript | RotateRecoveryKeyScript,
+  roster: Roster | undefined,
   operation: OperationFacts | undefined,
 ): [NewQuorum, Checks] {
-  const quorum = { holders: custodians.map(({ name }) => name), threshold };
+  const holders = custodians.map(({ name, pgp }) => {
+    const ownKey = findRosterEntryByCustodian(roster, name)?.pgp;
+    return { name, key: ownKey === undefined ? 'unknown' : ownKey === pgp?.fingerprint ? 'known' : 'changed' } as const;
+  });
+  const quorum = { holders, threshold };
   if (operation === undefined) return [quorum, {}];
   return [
     quorum,
@@ -194,7 +205,7 @@ function compareWithRoster({ roster }: OwnFacts, operation: OperationFacts | und
   if (operation === undefined) return [{ holders: [], threshold: 0 }, {}];
   const { recipients, shares, threshold, required } = operation;
   const holders = (roster?.shares ?? []).flatMap(({ holder, pgp }) =>
-    recipients.includes(pgp ?? 'none') ? [holder] : [],
+    recipients.includes(pgp ?? 'none') ? [{ name: holder, key: 'known' as const }] : [],
   );
   return [
     { holders, threshold },

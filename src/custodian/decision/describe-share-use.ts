@@ -42,8 +42,14 @@ const UNSEAL_OUTCOMES = {
     'Afterwards, the tokens and credentials in the restored snapshot work again. The servers do not report which snapshot that is.',
 } as const;
 
+const KEY_REMARKS = {
+  known: '',
+  changed: ' (with a CHANGED key)',
+  unknown: ' (with a key that is NOT in your roster)',
+};
+
 function describeQuorum({ holders, threshold }: NewQuorum): string {
-  const names = holders.join(', ');
+  const names = holders.map(({ name, key }) => `${name}${KEY_REMARKS[key]}`).join(', ');
   if (holders.length === 1) return `${names} ALONE`;
   return threshold === holders.length ? `all of ${names}` : `any ${threshold} of ${names}`;
 }

@@ -4,6 +4,9 @@ import { replaceFile, readTextFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { type CustodianReceipt, parseCustodianReceipt } from '../../ceremony-protocol/messages/custodian-receipt.ts';
 import { listExchangeFolderFiles } from '../../ceremony-protocol/messages/shared-message-folder.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { CeremonyInvitation } from '../../ceremony-protocol/messages/invitation.ts';
+import { buildCustodianReceiptFileName } from '../joining/share-submission-journal.ts';
 
 /*
  * ceremonies/ID/*.receipt      the custodian's receipts, each with the head of the record at that time
@@ -31,6 +34,17 @@ export async function saveJoinedCeremonyFile(
   const folder = resolveJoinedCeremonyFolder(home, ceremony);
   await ensurePrivateFolder(folder);
   await replaceFile(join(folder, name), text);
+}
+
+/** Keeps a copy of a receipt, to check the record later. A read-only home folder must not fail a step that is done. */
+export async function keepOwnReceipt(
+  home: string,
+  invitation: CeremonyInvitation,
+  custodian: string,
+  line: string,
+): Promise<void> {
+  const name = buildCustodianReceiptFileName(invitation, custodian);
+  await saveJoinedCeremonyFile(home, invitation.ceremony, name, `${line}\n`).catch(rethrowUnexpected);
 }
 
 /** Returns the receipts that this machine has signed in a ceremony. */

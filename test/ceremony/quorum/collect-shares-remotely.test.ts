@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { collectShares } from '../../../src/ceremony/quorum/collect-shares.ts';
 import type {
   ShareCollectionResult,
@@ -165,6 +165,18 @@ describe('shares of remote custodians', () => {
     const outcome = collect(operation, [0, 0, 1]);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
     expect(outcome.invitations.map(({ task }) => task.nonce)).toEqual(['a-nonce-1', 'a-nonce-2']);
+  });
+
+  it('are requested in a new invitation before the old one expires, and earlier receipts still count', async () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    const wait = (): void => void vi.setSystemTime(Date.now() + 13 * 3_600_000);
+    const { collected, invitations } = collect(new FakeOperation(), [0, wait, 1]);
+    expect(await collected.finally(() => vi.useRealTimers())).toMatchObject({
+      kind: 'complete',
+      givers: HOLDERS.slice(0, 2),
+    });
+    const [first = 0, second] = invitations.map(({ expires = '' }) => Date.parse(expires));
+    expect(second).toBe(first + 13 * 3_600_000);
   });
 
   it('stop when the leader changes, the operation is gone, or nobody hands in a receipt', async () => {

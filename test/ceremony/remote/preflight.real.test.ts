@@ -1,6 +1,6 @@
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CUSTODIAN_TOKEN_ROLE } from '../../../src/ceremony-protocol/tickets/custodian-token-role.ts';
 import { loadRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
@@ -77,6 +77,19 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
     }
   });
 
+  /** A remote drill needs the custodians' public keys, with or without tickets. */
+  async function lendPublicKeys(): Promise<void> {
+    await mkdir(join(cwd, 'keys'));
+    for (const { name, pgpFile } of crew) await writeFile(join(cwd, 'keys', `${name}.asc`), await readFile(pgpFile));
+    onTestFinished(() => rm(join(cwd, 'keys'), { recursive: true }));
+  }
+
+  it('refuses a drill whose test shares cannot be encrypted to the custodians', async () => {
+    expect(await check('drill-keys')).toMatchObject([{ ok: false }]);
+    await lendPublicKeys();
+    expect(await check('drill-keys')).toMatchObject([{ ok: true }]);
+  });
+
   it('names what is missing, and needs --live', async () => {
     expect(await warning()).toMatch(
       /no sys\/policies\/acl\/quorate-custodian.*Alice, Bo, Cleo.*new remote-custodians.*keys\//,
@@ -96,6 +109,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
   });
 
   it('stops with nothing changed when the administrator says that custodians cannot authenticate', async () => {
+    await lendPublicKeys();
     const terminal = typeQuorate(['drill', '--remote', 'handover'], { cwd });
     await terminal.waitFor(QUESTION);
     terminal.enter('n');
@@ -106,6 +120,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
   });
 
   it('records a yes, and does not ask when the ceremony is resumed', async () => {
+    await lendPublicKeys();
     const limit = ['--remote', 'handover', '--longest-wait', '0.03'];
     const terminal = typeQuorate(['drill', ...limit], { cwd });
     await terminal.waitFor(QUESTION);
@@ -121,6 +136,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
   });
 
   it('warns and continues without a terminal', async () => {
+    await lendPublicKeys();
     const ended = await run('drill --remote handover --longest-wait 0.02');
     expect(errorCode(ended)).toBe('deadline-passed');
     expect(ended.stderr).toMatch(

@@ -210,7 +210,7 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     await expectExit(terminal, 0);
     expect(terminal.screen()).toContain('This invitation is old');
     const once = await quorate(['ceremony', 'join', old], alice);
-    expect([once.status, once.stderr]).toEqual([2, expect.stringContaining('is already complete')]);
+    expect([once.status, once.stderr]).toEqual([3, expect.stringContaining('is already complete')]);
     expect(await decryptShare(alice)).toBe(before);
   });
 

@@ -70,6 +70,7 @@ const OPERATIONS = {
   'twice to one custodian': rotationTo(['Alice', 'Alice', 'Bo'], 2),
   'to one custodian': rotationTo(['Alice'], 1, { required: 1 }),
   "below the server's threshold": rotationTo(['Alice', 'Bo', 'Cleo'], 2, { required: 3 }),
+  'one share in plaintext': rotationTo(['Erin'], 1, { recipients: [], requiresVerification: false }),
   'in plaintext': rotationTo(NEW_CUSTODIANS, 2, { recipients: [] }),
 } satisfies Record<string, OperationFacts | undefined>;
 
@@ -131,7 +132,7 @@ const HONEST: readonly Row[] = [
   { ...APPROVED, ...OWN_SERVERS, ...RUNNING, script: ['root token with earlier shares'], task: ['root token'] },
   {
     ...APPROVED,
-    ...RUNNING,
+    operation: ['one share in plaintext'],
     script: ['rotation with auto-unseal'],
     task: ['rotate root'],
     seal: ['auto'],
@@ -248,9 +249,23 @@ describe('the decision', () => {
 });
 
 describe('the sentence that a custodian confirms', () => {
+  it("marks a custodian whose key in the script is not the roster's", () => {
+    const roster = { ...ROSTER, shares: ROSTER.shares.with(1, { ...ROSTER.shares[1]!, pgp: KEYS.Erin }) };
+    const decision = decide(
+      { ...DRILL, script: 'rotation', task: 'rotate root', operation: 'to the script' },
+      { roster },
+    );
+    expect('allowed' in decision && describeShareUse(decision.allowed, 'prod')).toContain(
+      'Alice, Bo (with a CHANGED key), Dana',
+    );
+  });
+
   it.each<[Partial<Case>, string]>([
     [{}, 'it would take all of Alice, Bo, Cleo to put'],
-    [{ script: 'rotation', task: 'rotate root', operation: 'to the script' }, 'any 2 of Alice, Bo, Dana control prod'],
+    [
+      { script: 'rotation', task: 'rotate root', operation: 'to the script' },
+      'any 2 of Alice, Bo, Dana (with a key that is NOT in your roster) control prod',
+    ],
     [
       { script: 'rotation', task: 'verify root', operation: 'to the script', share: 'new' },
       'Your new share will be sent',

@@ -4,7 +4,7 @@ import { describe, expect, beforeAll, it } from 'vitest';
 import { readKey } from 'openpgp';
 import { sha256, canonicalJson } from '../../../src/record/line-format.ts';
 import { unwrap } from '../../support/operations.ts';
-import { sample, IS_SAMPLED } from '../../sample.ts';
+import { sample, IS_SAMPLED, shuffle } from '../../sample.ts';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 import {
@@ -73,7 +73,7 @@ describe.each(['shamir', 'recovery'] as const)('with %s shares', (seal) => {
     const rotation = rotationTo([alice!, bo!, dana!]);
     const fields = {
       ...SCRIPT_FIELDS,
-      'rotation': rotation,
+      rotation,
       'recovery key rotation': { ...rotation, ceremony: 'rotate-recovery-key' },
     };
     scripts = Object.fromEntries(Object.entries(fields).map(([name, script]) => [name, renderScript(script)]));
@@ -221,20 +221,19 @@ describe.each(['shamir', 'recovery'] as const)('with %s shares', (seal) => {
   });
 
   it('no change to a field of an invitation gets a share to an operation that the custodian did not confirm', async () => {
-    const honest = operations.flatMap(({ approvedBy, task }) =>
-      Object.keys(approvedBy)
-        .slice(0, 1)
-        .map((script) => invitationFor(script, task)),
-    );
-    const changed = honest.flatMap((invitation) => [
-      ...changeEachField(invitation),
-      ...Object.values(TASKS).map((task) => ({ ...invitation, task: { ...task, nonce: NONCE } })),
-    ]);
-    expect(changed.length).toBeGreaterThan(200);
+    const approved = operations.filter(({ approvedBy }) => Object.keys(approvedBy).length > 0);
     let sent = 0;
-    for (const operation of operations)
-      sent += (await answer(operation, sample(`${seal} ${operation.name} fields`, changed, 25))).length;
-    if (!IS_SAMPLED) expect(sent).toBeGreaterThan(0);
+    for (const operation of approved) {
+      const honest = invitationFor(Object.keys(operation.approvedBy)[0] ?? '', operation.task);
+      const otherTasks = Object.values(TASKS).map((task) => ({ ...honest, task: { ...task, nonce: NONCE } }));
+      const changed = [...changeEachField(honest), ...otherTasks];
+      expect(changed.length).toBeGreaterThan(60);
+      sent += (await answer(operation, sample(`${seal} ${operation.name} fields`, changed))).length;
+      for (const other of operations.filter((one) => one !== operation))
+        await answer(other, shuffle(`${seal} ${operation.name} ${other.name}`, changed).slice(0, IS_SAMPLED ? 3 : 15));
+    }
+    // Most fields decide nothing.
+    expect(sent).toBeGreaterThan(0);
   }, 600_000);
 
   it('an expired invitation, and a script that nobody reviewed, get no share', async () => {

@@ -7,7 +7,7 @@ import { type ScriptName, renderScript, SCRIPT_FIELDS } from './cases.ts';
 const operation = {
   purpose: 'rotate-root-key',
   nonce: 'a-nonce',
-  quorum: { holders: ['Alice', 'Bo'], threshold: 2 },
+  quorum: { holders: [], threshold: 2 },
 } as const;
 const verification: ShareUse = { use: 'verification', share: 'new', ...operation };
 const newShareTest: ShareUse = { use: 'unseal', share: 'new', peers: ['one'], after: undefined };

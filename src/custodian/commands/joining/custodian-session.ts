@@ -61,11 +61,11 @@ interface InvitationResponse {
 }
 
 /** Ends the response to an invitation because the custodian did not agree. */
-class ConsentMissing extends QuorateError {
+class ConsentMissing extends Error {
   readonly decision: ShareConsentDecision;
 
   constructor(decision: ShareConsentDecision) {
-    super('cancelled', 'the share was not sent');
+    super('the custodian did not agree');
     this.decision = decision;
   }
 }
@@ -184,7 +184,6 @@ export class CeremonyJoinSession {
       await this.#delivery.start(invitation, journal.file, receipt.line);
       return 'done';
     } catch (error) {
-      rethrowUnexpected(error);
       // An earlier attempt may have sent the share without reading the response.
       const notSent = kind === 'sending' ? 'not sent this time, but may have been sent earlier' : 'not sent';
       if (error instanceof ConsentMissing && error.decision === 'no') {
@@ -195,6 +194,7 @@ export class CeremonyJoinSession {
         return this.#skip(`${error.message}.`);
       if (error instanceof ConsentMissing || error instanceof StaleInvitationError)
         return this.#skip(`Your share is no longer needed for this step. It was ${notSent}.`);
+      rethrowUnexpected(error);
       if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
       response.retryAt = Date.now() + RETRY_DELAY_MS;
       if (response.lastError !== error.code) {

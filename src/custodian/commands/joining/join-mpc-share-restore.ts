@@ -31,6 +31,7 @@ import { describeShareUse } from '../../decision/describe-share-use.ts';
 import { requireShareUse } from '../../decision/require-share-use.ts';
 import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
 import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../record/signatures.ts';
+import { keepOwnReceipt } from '../../store/joined-ceremonies.ts';
 
 type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
@@ -102,15 +103,13 @@ export async function joinShareRestoreCeremony(
       { said },
     );
     const bodyWithPiece = { ...body, piece: await encryptPassphrasePiece(task, piece) };
-    showCustodianReceipt(
-      context,
-      journal,
-      bodyWithPiece,
-      await journal.done(
-        bodyWithPiece,
-        await key.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, serialiseCustodianReceiptBody(bodyWithPiece)),
-      ),
+    const signature = await key.sign(
+      CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE,
+      serialiseCustodianReceiptBody(bodyWithPiece),
     );
+    const line = await journal.done(bodyWithPiece, signature);
+    await keepOwnReceipt(participant.home, invitation, custodian.name, line);
+    showCustodianReceipt(context, journal, bodyWithPiece, line);
   } finally {
     piece.wipe();
   }

@@ -11,6 +11,7 @@ import { answerCeremonyInvitation, type CeremonyJoinContext } from './respond-to
 import { printIndented } from '../../../cli/terminal/print-indented.ts';
 import { describeShareUse } from '../../decision/describe-share-use.ts';
 import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
+import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
 
 export interface JoinSingleCeremonyStepOptions {
   readonly source?: ShareSource | undefined;
@@ -29,6 +30,7 @@ export async function joinSingleCeremonyStep(
 ): Promise<void> {
   const { context, participant, script } = joinContext;
   const { source, receipt: file } = options;
+  assertInvitationCurrent(participant.home, invitation);
   const journal =
     file === undefined
       ? await openShareSubmissionJournal(context, participant, invitation, 'here')

@@ -15,7 +15,7 @@ import {
   buildShareSubmissionReceipt,
   validateInvitationRoster,
 } from '../../joining/build-custodian-receipt.ts';
-import { type ShareSubmissionJournal, buildCustodianReceiptFileName } from '../../joining/share-submission-journal.ts';
+import type { ShareSubmissionJournal } from '../../joining/share-submission-journal.ts';
 import {
   verifyClusterMatchesInvitation,
   type InvitationContext,
@@ -43,7 +43,7 @@ import type { ScriptReview, ShareUse } from '../../decision/facts.ts';
 import { readServerFacts } from '../../decision/read-server-facts.ts';
 import { requireShareUse } from '../../decision/require-share-use.ts';
 import { findShareOrigin } from '../../joining/share-origin.ts';
-import { saveJoinedCeremonyFile } from '../../store/joined-ceremonies.ts';
+import { keepOwnReceipt } from '../../store/joined-ceremonies.ts';
 import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../record/signatures.ts';
 
 /** The parts of a `ceremony join` that are the same for every invitation. */
@@ -109,13 +109,7 @@ export async function answerCeremonyInvitation(
   await journal.answered(body);
   const signature = await key.sign(CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE, serialiseCustodianReceiptBody(body));
   const line = await journal.done(body, signature);
-  // A single step writes its receipt elsewhere. This copy lets the custodian check the record later.
-  await saveJoinedCeremonyFile(
-    home,
-    invitation.ceremony,
-    buildCustodianReceiptFileName(invitation, custodian),
-    `${line}\n`,
-  );
+  await keepOwnReceipt(home, invitation, custodian, line);
   return { body, line };
 }
 

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -24,6 +25,7 @@ import { OPEN, SEALED, sealAgain, standings } from '../../../support/sealed.ts';
 import { FLAVOUR } from '../../../support/server.ts';
 import { asks } from '../../../support/typing.ts';
 import { CUSTODIAN_RECEIPT_SSH_SIGNATURE_NAMESPACE } from '../../../../src/record/signatures.ts';
+import { loadCustodianReceiptsFromRecord } from '../../../../src/ceremony/remote/custodian-receipt-store.ts';
 
 /** Custodians in processes and terminals of their own, and an administrator who never sees a share. */
 
@@ -49,6 +51,8 @@ describe('an unseal', () => {
     const { file, words, invitation } = await invitationTo(apart, 'collect');
     await desk.waitFor('compare them by telephone');
 
+    const foreign = join(apart.handover, '2027-01-12-drill-19fe0c2d-rotation-3b8d0000-0-bo.receipt');
+    await writeFile(foreign, "another ceremony's receipt\n");
     const first = joins(alice, file, '--once');
     await first.waitFor(asks('The script above is NOT'));
     first.enter('y');
@@ -88,7 +92,10 @@ describe('an unseal', () => {
     expect(await standings(shared())).toEqual([OPEN, OPEN, OPEN]);
     expectNothingOf(desk, ...shared().shares);
     expect(await refusals()).toEqual(['signature-invalid', 'receipt-invalid', 'receipt-duplicate']);
+    expect(existsSync(foreign)).toBe(true);
     const { lines, folder } = await lastRecord(apart.desk);
+    const receipts = await loadCustodianReceiptsFromRecord({ events: lines, folder });
+    expect(receipts.map(({ review }) => review)).toEqual(['accepted', 'unreviewed']);
     expect(lines.flatMap((one) => (one.event === 'receipt' ? [one.who] : []))).toEqual(['Alice', 'Bo']);
     expect(lines.at(-1)).toMatchObject({ event: 'ceremony.closed', result: 'complete' });
     const verified = await quorate(['ceremony', 'verify', folder], { cwd: apart.desk });
