@@ -33,5 +33,5 @@ unlisted-share: false
 # An objection stops the ceremony unless it is overruled with a reason. Answer "none" or "nothing" for no objection.
 people:
   - before: use
-    say: The administrator reads what the plan changes, and the nonce as it is shown, aloud. Does anybody object?
+    say: The administrator reads aloud what the plan changes. Does anybody object?
     record: [objections]

@@ -69,7 +69,7 @@ export async function verifyRecordedScript(
     verificationFinding(
       'script',
       'ok',
-      `the participants match ${isReviewed ? 'your reviewed script' : CEREMONY_SCRIPT_FILE}`,
+      `the participants match ${CEREMONY_SCRIPT_FILE}${isReviewed ? ', which is identical to your reviewed script' : ''}`,
     ),
   ];
 }

@@ -93,7 +93,7 @@ export async function verifyRecordFolder(options: RecordVerificationOptions): Pr
   const findings = [
     ...checkRecordIntegrity(record),
     ...checkFinalHash(record, options.head),
-    ...(await checkOutputs(place, record, options.build)),
+    ...(await checkRecordOutputs(place, record, options.build)),
     ...(await verifyRecordedScript(place.folder, record.lines, options.reviewedScript)),
     ...(await verifyReceipts({
       ...options,
@@ -154,6 +154,11 @@ function checkRecordIntegrity(record: ParsedRecord): RecordVerificationFinding[]
       ),
     );
   }
+  const failedChecks = new Set(filterRecordLines(record.lines, 'check').flatMap(({ ok, code }) => (ok ? [] : [code])));
+  if (failedChecks.size > 0)
+    findings.push(
+      verificationFinding('record', 'note', `failed or overridden checks: ${[...failedChecks].join(', ')}`),
+    );
   if (record.lines.length > 0) findings.push(verificationFinding('record', 'note', describeShareEntry(record.lines)));
   return findings;
 }
@@ -171,14 +176,17 @@ function checkFinalHash(record: ParsedRecord, head: string | undefined): RecordV
       ];
 }
 
-async function checkOutputs(
+/** Checks the files beside a record against its hashes. */
+export async function checkRecordOutputs(
   location: RecordLocation,
   record: ParsedRecord,
   build: string | undefined,
 ): Promise<RecordVerificationFinding[]> {
   const findings: RecordVerificationFinding[] = [];
   const fail = (text: string, line?: number): void => {
-    findings.push(verificationFinding('outputs', 'error', text, line));
+    // An output is listed both in SHA256SUMS and in the record.
+    if (!findings.some(({ message }) => message === text))
+      findings.push(verificationFinding('outputs', 'error', text, line));
   };
   const note = (text: string): void => {
     findings.push(verificationFinding('outputs', 'note', text));

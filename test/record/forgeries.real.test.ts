@@ -124,6 +124,11 @@ describe('a record', () => {
     expect(listProblems(await verify(honest))).toBe('');
     const own = await quorate(['custodian', 'verify-record', honest], { cwd: alice.home, env: { HOME: alice.home } });
     expect([own.status, own.stdout]).toEqual([0, expect.stringContaining('unchanged since your last receipt')]);
+    const folder = await copyRecord();
+    await writeFile(join(folder, 'script.yaml'), 'ceremony: drill\n');
+    expect(
+      (await quorate(['custodian', 'verify-record', folder], { cwd: alice.home, env: { HOME: alice.home } })).status,
+    ).toBe(5);
   });
 
   it('does not verify after any line was changed or removed', async () => {

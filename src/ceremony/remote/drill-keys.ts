@@ -16,7 +16,7 @@ export function checkDrillKeys({ roster }: PreflightContext, keys: readonly PgpP
     return passedCheck(DRILL_KEYS_CHECK_CODE, `a drill's test shares can be encrypted to ${keys.length} custodians`);
   return failedCheck(
     DRILL_KEYS_CHECK_CODE,
-    `a remote drill needs the OpenPGP public keys of ${threshold} custodians, but only ${keys.length} were found`,
+    `a remote drill needs the OpenPGP public keys of ${threshold} custodians, but only ${keys.length} were found, so overriding this check cannot help`,
     ADD_PUBLIC_KEYS_HINT,
   );
 }

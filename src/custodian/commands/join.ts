@@ -3,6 +3,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { normalisePersonName } from '../../record/person-names.ts';
 import { warnIfSwapEnabled } from '../../cli/terminal/memory-swap-warning.ts';
+import { passphraseOptions } from '../cli/passphrase-options.ts';
 
 /** `quorate ceremony join`: a custodian takes part from their own machine. */
 export const command = defineCommand({
@@ -46,6 +47,7 @@ export const command = defineCommand({
       description: 'write your signed receipt for this ceremony step to this file; implies --once',
     },
     'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
+    ...passphraseOptions,
   },
   examples: [
     {
@@ -84,6 +86,7 @@ export const command = defineCommand({
       source,
       words,
       acceptScript,
+      passphrase: values,
     });
     return undefined;
   },

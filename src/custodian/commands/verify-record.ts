@@ -9,6 +9,8 @@ import { readValidRecord, readRecord } from '../../record/read.ts';
 import { compareRecordWithOwnReceipts } from '../joining/compare-record.ts';
 import { resolveCustodianHome } from '../store/home-folder.ts';
 import { loadOwnReceipts, resolveJoinedCeremonyFolder } from '../store/joined-ceremonies.ts';
+import { readQuorateBuildInfo } from '../../record/build-info.ts';
+import { checkRecordOutputs } from '../../record/verify.ts';
 
 /** `quorate custodian verify-record`: checks a record against the evidence that `join` kept on this machine. */
 export const command = defineCommand({
@@ -21,7 +23,9 @@ export const command = defineCommand({
     },
   ],
   async run({ cwd, env, output }, _values, [path = '']) {
-    const record = await readValidRecord((await locateRecord(resolve(cwd, path))).record);
+    const place = await locateRecord(resolve(cwd, path));
+    const record = await readValidRecord(place.record);
+    const files = await checkRecordOutputs(place, record, (await readQuorateBuildInfo()).build);
     const { id: ceremony } = getCeremonyOpenedEvent(record.lines);
     const home = resolveCustodianHome(env);
     const receipts = isSafeRelativePath(ceremony) ? await loadOwnReceipts(home, ceremony) : [];
@@ -36,6 +40,7 @@ export const command = defineCommand({
         ? []
         : [`this machine kept no hash of the ceremony ${ceremony}`]),
       ...compareRecordWithOwnReceipts(record, receipts),
+      ...files.flatMap(({ severity, message }) => (severity === 'error' ? [message] : [])),
       ...(signed === undefined || signed.head === record.head ? [] : ['it differs from the record that you signed']),
     ];
     const ok = differences.length === 0;

@@ -188,7 +188,8 @@ function compareWithScript(
 ): [NewQuorum, Checks] {
   const holders = custodians.map(({ name, pgp }) => {
     const ownKey = findRosterEntryByCustodian(roster, name)?.pgp;
-    return { name, key: ownKey === undefined ? 'unknown' : ownKey === pgp?.fingerprint ? 'known' : 'changed' } as const;
+    const key = ownKey === undefined ? 'unknown' : ownKey === pgp?.fingerprint ? 'known' : 'changed';
+    return { name, pgp: pgp?.fingerprint ?? '', key } as const;
   });
   const quorum = { holders, threshold };
   if (operation === undefined) return [quorum, {}];
@@ -204,8 +205,8 @@ function compareWithScript(
 function compareWithRoster({ roster }: OwnFacts, operation: OperationFacts | undefined): [NewQuorum, Checks] {
   if (operation === undefined) return [{ holders: [], threshold: 0 }, {}];
   const { recipients, shares, threshold, required } = operation;
-  const holders = (roster?.shares ?? []).flatMap(({ holder, pgp }) =>
-    recipients.includes(pgp ?? 'none') ? [{ name: holder, key: 'known' as const }] : [],
+  const holders = (roster?.shares ?? []).flatMap(({ holder: name, pgp = 'none' }) =>
+    recipients.includes(pgp) ? [{ name, pgp, key: 'known' as const }] : [],
   );
   return [
     { holders, threshold },

@@ -21,7 +21,7 @@ export function describeShareUse(use: ShareUse, target: string): string {
     case 'unseal':
       return `${sent}, to unseal ${use.peers.join(', ')}. ${UNSEAL_OUTCOMES[use.after ?? 'seal']}`;
     case 'rotation':
-      return `${sent}, to authorise the rotation. Once the new shares are verified, ${describeQuorum(use.quorum)} control ${target}, and today's shares are void.`;
+      return `${sent}, to authorise the rotation. Once the new shares are verified, ${describeQuorum(use.quorum)} control ${target}, and today's shares are void.${describeNewKeys(use.quorum)}`;
     case 'verification':
       return `${sent}, to put the new shares into effect. Afterwards, ${describeQuorum(use.quorum)} control ${target}, and the old shares are void.`;
     case 'drill':
@@ -52,4 +52,9 @@ function describeQuorum({ holders, threshold }: NewQuorum): string {
   const names = holders.map(({ name, key }) => `${name}${KEY_REMARKS[key]}`).join(', ');
   if (holders.length === 1) return `${names} ALONE`;
   return threshold === holders.length ? `all of ${names}` : `any ${threshold} of ${names}`;
+}
+
+function describeNewKeys({ holders }: NewQuorum): string {
+  const keys = holders.flatMap(({ name, pgp, key }) => (key === 'known' ? [] : [`${name}: ${pgp}`]));
+  return keys.length === 0 ? '' : ` Agree only if each owner has read you their fingerprint. ${keys.join('; ')}`;
 }

@@ -63,7 +63,11 @@ export interface ServerFacts {
 /** The people who hold the shares that a rotation issues. */
 export interface NewQuorum {
   /** A name proves nothing, so each says how the holder's OpenPGP key compares with the custodian's own roster. */
-  readonly holders: readonly { readonly name: string; readonly key: 'known' | 'changed' | 'unknown' }[];
+  readonly holders: readonly {
+    readonly name: string;
+    readonly pgp: string;
+    readonly key: 'known' | 'changed' | 'unknown';
+  }[];
   readonly threshold: number;
 }
 

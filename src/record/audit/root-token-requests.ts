@@ -87,9 +87,11 @@ export class RootTokenRequests {
   }
 
   #select({ from, to }: IssueWindow): readonly (readonly [string, TokenRequest])[] {
+    // Issue times are in whole seconds, so the request's own time excludes a token from earlier in the same second.
+    const firstSecond = Math.floor(from / 1000) * 1000;
     return [...this.#requests].filter(
-      ([, { accessor, issuedAt }]) =>
-        this.#derived.has(accessor) || (issuedAt >= Math.floor(from / 1000) * 1000 && issuedAt <= to),
+      ([, { accessor, issuedAt, time }]) =>
+        this.#derived.has(accessor) || (issuedAt >= firstSecond && issuedAt <= to && Date.parse(time) >= from),
     );
   }
 }

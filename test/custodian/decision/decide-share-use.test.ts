@@ -270,6 +270,10 @@ describe('the sentence that a custodian confirms', () => {
       { script: 'rotation', task: 'verify root', operation: 'to the script', share: 'new' },
       'Your new share will be sent',
     ],
+    [
+      { script: 'rotation', task: 'rotate root', operation: 'to the script' },
+      `read you their fingerprint. Dana: ${KEYS.Dana}`,
+    ],
     [{ script: 'root token', task: 'root token' }, 'You are trusting one machine'],
     [{ script: 'init', task: 'unseal one', share: 'new' }, 'do not report who received the first shares'],
     [

@@ -15,13 +15,16 @@ import { NEW_CUSTODIANS, KEYS, type ScriptName, renderScript, SCRIPT_FIELDS } fr
 
 const hexShares = (byte: string): string[] => ['01', '02', '03'].map((x) => byte.repeat(32) + x);
 
-function rosterOfGeneration(generation: number): Roster {
+function createRoster(generation: number): Roster {
   const roster = rosterOf(hexShares(`a${generation}`), { cluster: 'prod', threshold: 2, generation });
   return {
     ...roster,
     shares: NEW_CUSTODIANS.map((holder, index) => ({ ...roster.shares[index]!, holder, pgp: KEYS[holder] })),
   };
 }
+
+const ROSTERS = [1, 2, 3].map(createRoster);
+const rosterOfGeneration = (generation: number): Roster => ROSTERS[generation - 1]!;
 
 let home: string;
 

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import type { CeremonyOutcome } from '../../engine/engine.ts';
 import type { IssuedShareSet } from '../../../record/issued-shares.ts';
@@ -7,6 +9,8 @@ import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import { type PostInitResult, runPostInitSetup } from './post-init.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 import { runOrResumeCeremony, type CeremonyRunOptions } from './runner.ts';
+import { SIGNATURES_FOLDER } from '../../../record/folder.ts';
+import { toSignatureFileBaseName } from '../../../record/participants.ts';
 
 /** Error codes of a ceremony in which the custodians did not decrypt or submit their shares. */
 const CUSTODIAN_STOP_CODES = new Set<string>([
@@ -47,6 +51,10 @@ export function formatCeremonySummary(
   { roster, snippet }: PostInitResult = {},
 ): string[] {
   const recordPath = formatRelativePath(process.cwd(), folder);
+  // Remote custodians have signed in `join`.
+  const unsigned = signers.filter(
+    (name) => !existsSync(join(folder, SIGNATURES_FOLDER, `${toSignatureFileBaseName(name)}.sig`)),
+  );
   return [
     '',
     'Complete. Read the final hash of the record aloud, and compare:',
@@ -67,12 +75,14 @@ export function formatCeremonySummary(
           80,
           '',
         )
-      : [
-          ...wrapLines(`Each participant signs under their own name (${signers.join(', ')}):`, 80, ''),
-          `  quorate ceremony sign ${recordPath} \\`,
-          `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(signers[0])}`,
-          'With a key from quorate custodian init, leave out --key and --as.',
-        ]),
+      : unsigned.length === 0
+        ? ['Every participant has signed the record.']
+        : [
+            ...wrapLines(`Each participant signs under their own name (${unsigned.join(', ')}):`, 80, ''),
+            `  quorate ceremony sign ${recordPath} \\`,
+            `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(unsigned[0])}`,
+            'With a key from quorate custodian init, leave out --key and --as.',
+          ]),
   ];
 }
 

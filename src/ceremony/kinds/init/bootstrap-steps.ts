@@ -135,7 +135,7 @@ export function revokeRootTokenStep(
 ): CeremonyStep {
   return {
     id: 'revoke',
-    title: 'list all that grants access, revoke the root token and any other token, and verify the revocation',
+    title: 'take an inventory of the cluster, revoke every token, and verify that the root token is invalid',
     who: 'administrator',
     done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
     async run(run) {

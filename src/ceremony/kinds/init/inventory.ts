@@ -12,6 +12,7 @@ import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { findChangedFields } from '../../plan/apply-vault-api-writes.ts';
 import { listTokenAccessors } from '../../root-generation/root-token-inventory.ts';
 import { addRemoteCustodianPolicy } from './remote-custodians.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 
 /*
  * The administrator can decrypt the initial root token, and use it outside the ceremony. A new cluster has nothing but
@@ -59,13 +60,16 @@ export async function takeInventory(
     if (fields !== undefined) problems.push(`${write.path} differs from the script: ${fields}`);
   }
   problems.push(...(await checkDefaultPolicy(session, written)), ...(await checkSecretIds(session, script)));
+  for (const path of objects) await run.record({ event: 'note', text: `inventory: ${toRecordableText(path)}` });
+  for (const line of wrapLines(`The cluster has: ${objects.map(toRecordableText).join(', ')}`, 80, '  '))
+    run.people.say(line);
   for (const problem of problems)
     await reportUnexpected(run, problem, 'left in place: remove it with a root token ceremony, or initialise again');
   await run.record({
     event: 'check',
     code: INVENTORY_CHECK,
     ok: problems.length + revokedCount === 0,
-    finding: `listed ${objects.length} auth methods, roles, policies, mounts and identities: ${problems.length} not as in the script; ${revokedCount} other tokens revoked`,
+    finding: `listed ${objects.length} auth methods, roles, policies, mounts and identities: ${problems.length} unexpected, ${revokedCount} other tokens revoked`,
   });
 }
 
@@ -112,9 +116,7 @@ async function revokeOtherTokens(run: CeremonyContext, session: PeerSession, own
 }
 
 async function reportUnexpected(run: CeremonyContext, description: string, decision: string): Promise<void> {
-  // The names were chosen outside the ceremony, and must not be able to stop it.
-  const text = description.replaceAll(/[\p{C}\u2028\u2029]/gu, '?');
-  const happened = mayContainSecret(text) ? 'an object whose name cannot be recorded' : text;
+  const happened = toRecordableText(description);
   run.people.say(`!!  Not from this ceremony: ${happened} (${decision}).`);
   await run.record({
     event: 'exception',
@@ -123,6 +125,12 @@ async function reportUnexpected(run: CeremonyContext, description: string, decis
     decision,
     by: 'quorate',
   });
+}
+
+/** The names were chosen outside the ceremony, and must not be able to stop it. */
+function toRecordableText(description: string): string {
+  const text = description.replaceAll(/[\p{C}\u2028\u2029]/gu, '?');
+  return mayContainSecret(`inventory: ${text}`) ? 'an object whose name cannot be recorded' : text;
 }
 
 function listScriptWrites(script: InitScript): readonly ApiWrite[] {

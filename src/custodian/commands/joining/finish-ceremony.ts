@@ -86,7 +86,7 @@ async function signFinalRecord(
   await channels.send(invitation, `${ceremony}-${baseName}${RECORD_SIGNATURE_SUFFIX}`, message);
   return [
     ...wrapLines(
-      `You have signed the ceremony's record. ${summariseCeremony(record.lines).slice(1).join(' ')} A copy of the record and your signature are in:`,
+      `You have signed the ceremony's record. ${summariseCeremony(record.lines).slice(1).join(' ').replace('listed below', 'listed in its report')} A copy of the record and your signature are in:`,
     ),
     `  ${formatRelativePath(context.cwd, resolveJoinedCeremonyFolder(home, ceremony))}`,
   ];

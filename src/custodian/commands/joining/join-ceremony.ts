@@ -19,8 +19,10 @@ import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 import { parseRemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
 import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
 import { resolveCustodianHome } from '../../store/home-folder.ts';
-import { hasCeremonyEnded } from '../../store/joined-ceremonies.ts';
+import { hasCeremonyEnded, loadOwnReceipts } from '../../store/joined-ceremonies.ts';
 import { formatClusterOrNamespaceName } from '../../../ceremony-protocol/cluster/cluster-access.ts';
+import type { PassphraseOptionValues } from '../../cli/passphrase-options.ts';
+import { assertSuppliedWordsMatch } from './show-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
@@ -32,11 +34,12 @@ export interface CeremonyJoinOptions extends JoinSingleCeremonyStepOptions {
   readonly as: string | undefined;
   readonly key: string | undefined;
   readonly ticket: string | undefined;
+  readonly passphrase: PassphraseOptionValues;
 }
 
 /** Takes part in a ceremony from this machine, for one invitation or until the ceremony ends. */
 export async function joinCeremony(context: CommandContext, options: CeremonyJoinOptions): Promise<void> {
-  const keys = await openCustodianKeys(context);
+  const keys = await openCustodianKeys(context, options.passphrase);
   try {
     if (keys.identity === undefined && options.key === undefined) {
       throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key was given with --key', {
@@ -51,20 +54,32 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
       await joinOneStep(context, keys, first, options);
       return;
     }
-    if (hasCeremonyEnded(resolveCustodianHome(context.env), first.ceremony)) {
+    channels.inbox.addInvitation(first);
+    await channels.poll();
+    if (await isOldCeremony(resolveCustodianHome(context.env), first, channels)) {
       const { ceremony } = first;
       context.output.result({ ceremony, state: 'complete' }, () =>
         wrapLines(`This invitation is old: the ceremony ${ceremony} is already complete. Nothing was changed.`),
       );
       return;
     }
-    channels.inbox.addInvitation(first);
-    await channels.poll();
     let current: SignedCeremonyInvitation | undefined = channels.inbox.successor(first) ?? channels.inbox.latest(first);
     while (current !== undefined) current = await joinSession(context, keys, current, channels, options);
   } finally {
     keys.close();
   }
+}
+
+/** Reports whether the ceremony is complete, and has left nothing for this machine to finish. */
+async function isOldCeremony(
+  home: string,
+  invitation: SignedCeremonyInvitation,
+  { inbox }: CustodianMessageChannels,
+): Promise<boolean> {
+  if (hasCeremonyEnded(home, invitation.ceremony)) return true;
+  return (
+    inbox.status(invitation)?.state === 'complete' && (await loadOwnReceipts(home, invitation.ceremony)).length === 0
+  );
 }
 
 async function joinOneStep(
@@ -73,6 +88,7 @@ async function joinOneStep(
   invitation: CeremonyInvitation,
   options: CeremonyJoinOptions,
 ): Promise<void> {
+  assertSuppliedWordsMatch(invitation, options.words);
   const { task } = invitation;
   if (task.give !== 'backup-piece') {
     return withJoinContext(context, keys, invitation, options, (joinContext) =>

@@ -91,7 +91,7 @@ export async function joinShareRestoreCeremony(
     backup: header,
   } as const;
   const use = requireShareUse(invitation, own, { seals: [] });
-  await confirmSingleStep(context, invitation, describeShareUse(use, header.wallet), options.words);
+  await confirmSingleStep(context, describeShareUse(use, header.wallet), options.words);
   const piece = await readPiece(context, options, task, custodian);
   try {
     const { x } = identifyPassphrasePieceOwner(signedManifest.manifest, piece, custodian.name);

@@ -46,7 +46,7 @@ export async function joinSingleCeremonyStep(
       signsRecord: false,
       async confirm(use) {
         const target = formatClusterOrNamespaceName(script.cluster, invitation.namespace);
-        await confirmSingleStep(context, invitation, describeShareUse(use, target), options.words);
+        await confirmSingleStep(context, describeShareUse(use, target), options.words);
       },
       readShare: (request) =>
         source === undefined ? shareReader.read(request) : shareReader.readNamed(source, request),

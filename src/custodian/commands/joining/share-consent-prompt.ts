@@ -30,7 +30,7 @@ export class ShareConsentPrompt {
     const { keys } = participant;
     const sentence = describeShareUse(use, formatClusterOrNamespaceName(script.cluster, invitation.namespace));
     if (this.#finalTests.take(use)) {
-      this.#say(`As you agreed: ${sentence}`);
+      this.#say(`As you agreed, your ${use.share === 'new' ? 'new' : 'old'} share is tested. ${sentence}`);
       return 'yes';
     }
     this.#say(sentence);

@@ -86,23 +86,25 @@ export async function reviewScript(
 }
 
 /**
- * Shows the use of the share, and checks by the verification words that the invitation is the administrator's.
- * @throws QuorateError `cancelled`; `invitation-invalid` if `words` do not match; `terminal-needed`.
+ * Shows the use of the share, and asks the custodian to agree unless they have supplied the verification words.
+ * @throws QuorateError `cancelled`, `terminal-needed`.
  */
 export async function confirmSingleStep(
   { prompts, output }: CommandContext,
-  invitation: CeremonyInvitation,
   sentence: string,
   words: string | undefined,
 ): Promise<void> {
   printIndented(output, sentence);
-  if (words !== undefined) {
-    if (matchesVerificationWords(words, invitation)) return;
-    throw new QuorateError('invitation-invalid', 'the verification words do not match this ceremony invitation', {
-      hint: 'Do not send your share. The invitation was modified in transit, or is out of date.',
-    });
-  }
+  if (words !== undefined) return;
   const question = 'Does the administrator read the same words, and do you agree?';
   if (await prompts.confirm(question, { instead: '--words "WORDS"' })) return;
   throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
+}
+
+/** @throws QuorateError `invitation-invalid` if the custodian has supplied other verification words. */
+export function assertSuppliedWordsMatch(invitation: CeremonyInvitation, words: string | undefined): void {
+  if (words === undefined || matchesVerificationWords(words, invitation)) return;
+  throw new QuorateError('invitation-invalid', 'the verification words do not match this ceremony invitation', {
+    hint: 'Do not send your share. The invitation was modified in transit, or is out of date.',
+  });
 }
