@@ -43,6 +43,7 @@ export function renderSharePaperCopy(
     'The digits are 0-9 and a-f. Each line ends with a checksum in parentheses.',
     '',
     'To store the share again, run `quorate custodian add-share` and type the lines.',
+    'After a lost key or passphrase, run `quorate custodian recover` instead.',
     'At a prompt for a share, type all four lines with their checksums, then Enter.',
     'For `bao operator unseal` or `vault operator unseal`, type the digits alone,',
     'without line numbers, spaces and checksums.',

@@ -82,9 +82,9 @@ export async function noteMissingInventory(run: CeremonyContext): Promise<void> 
 }
 
 /**
- * Revokes all tokens but the session's own, and verifies that none is left.
+ * Revokes all tokens but the session's own, and verifies each revocation.
  * @returns the number of revoked tokens.
- * @throws QuorateError `denied`; `server-error` if another token is still listed.
+ * @throws QuorateError `denied`; `server-error` if a token is still valid afterwards.
  */
 async function revokeOtherTokens(run: CeremonyContext, session: PeerSession, ownAccessor: string): Promise<number> {
   const listOthers = async (): Promise<readonly string[]> =>
