@@ -33,7 +33,7 @@ export async function listRootTokens(session: PeerSession, signal?: AbortSignal)
   const tokens: RootTokenInfo[] = [];
   for (let start = 0; start < accessors.length; start += MAX_CONCURRENT_LOOKUPS) {
     const batch = await Promise.all(
-      accessors.slice(start, start + MAX_CONCURRENT_LOOKUPS).map((one) => lookUp(session, one, signal)),
+      accessors.slice(start, start + MAX_CONCURRENT_LOOKUPS).map((one) => lookUpRootToken(session, one, signal)),
     );
     tokens.push(...batch.filter((one) => one !== undefined));
   }
@@ -56,11 +56,15 @@ export async function listTokenAccessors(session: PeerSession): Promise<readonly
   throw new QuorateError('server-error', `cannot list ${path}: status ${response.status}`);
 }
 
-async function lookUp(
+/**
+ * Returns a token's properties, or undefined if the server says that the token no longer exists.
+ * @throws QuorateError `denied`; `server-error` for any other response.
+ */
+export async function lookUpToken(
   session: PeerSession,
   accessor: string,
   signal?: AbortSignal,
-): Promise<RootTokenInfo | undefined> {
+): Promise<Readonly<Record<string, unknown>> | undefined> {
   const response = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, { signal });
   if (response.status === 403) {
     // A server that stopped or lost its followers between two writes can leave an accessor without a token. Its lookup
@@ -84,7 +88,15 @@ async function lookUp(
       { hint: 'Resume the ceremony when the server responds again.' },
     );
   }
-  const { policies, path, creation_time: seconds } = getResponseData(response);
+  return getResponseData(response);
+}
+
+async function lookUpRootToken(
+  session: PeerSession,
+  accessor: string,
+  signal?: AbortSignal,
+): Promise<RootTokenInfo | undefined> {
+  const { policies, path, creation_time: seconds } = (await lookUpToken(session, accessor, signal)) ?? {};
   if (!Array.isArray(policies) || !policies.includes('root')) return undefined;
   // In a namespace, the path is `namespaces/UUID/auth/token/root` (OpenBao 2.7.2).
   const generated = typeof path === 'string' && /^(namespaces\/[^/]+\/)?auth\/token\/root$/.test(path);

@@ -4,13 +4,12 @@ import { mayContainSecret } from '../../../core/secret-detection.ts';
 import { endpointPath, apiCall, listPath, readPath } from '../../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { isRecord } from '../../../vault/responses/field-reader.ts';
-import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { ApiWrite } from '../../../ceremony-protocol/scripts/api-write-schema.ts';
 import { type InitScript, buildCustodianTokenRoleRequests } from '../../../ceremony-protocol/scripts/init.ts';
 import { findRecordedChecks } from '../../../record/events.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { findChangedFields } from '../../plan/apply-vault-api-writes.ts';
-import { listTokenAccessors } from '../../root-generation/root-token-inventory.ts';
+import { listTokenAccessors, lookUpToken } from '../../root-generation/root-token-inventory.ts';
 import { addRemoteCustodianPolicy } from './remote-custodians.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 
@@ -84,19 +83,18 @@ export async function noteMissingInventory(run: CeremonyContext): Promise<void> 
 /**
  * Revokes all tokens but the session's own, and verifies each revocation.
  * @returns the number of revoked tokens.
- * @throws QuorateError `denied`; `server-error` if a token is still valid afterwards.
+ * @throws QuorateError `denied`; `server-error` if a lookup fails, or a token is still valid afterwards.
  */
 async function revokeOtherTokens(run: CeremonyContext, session: PeerSession, ownAccessor: string): Promise<number> {
-  const listOthers = async (): Promise<readonly string[]> =>
-    (await listTokenAccessors(session)).filter((one) => one !== ownAccessor);
+  const others = (await listTokenAccessors(session)).filter((one) => one !== ownAccessor);
   let count = 0;
-  for (const accessor of await listOthers()) {
-    const lookup = await session.request(...apiCall('tokenLookupAccessor'), { accessor });
+  for (const accessor of others) {
+    const token = await lookUpToken(session, accessor);
     // An accessor can outlive its token.
-    if (lookup.status !== 200) continue;
-    const { path, policies } = getResponseData(lookup);
+    if (token === undefined) continue;
+    const { path, policies } = token;
     await session.request(...apiCall('tokenRevokeAccessor'), { accessor });
-    if ((await session.request(...apiCall('tokenLookupAccessor'), { accessor })).status === 200) {
+    if ((await lookUpToken(session, accessor)) !== undefined) {
       throw new QuorateError(
         'server-error',
         `the token with accessor ${accessor}, which this ceremony did not create, could not be revoked`,

@@ -264,6 +264,23 @@ describe('the end of an init', () => {
     ]);
   });
 
+  it('does not take a failed lookup for a token that is gone', async () => {
+    const mishaps: 'internal error'[] = ['internal error'];
+    const act = (): Promise<Record<string, string>> => {
+      servers.storage.makeToken(['operations'], 'auth/token/create');
+      servers.onRequest = (request) => (request.endsWith('lookup-accessor') ? mishaps.pop() : undefined);
+      return Promise.resolve({});
+    };
+    const people = [{ before: 'way-back', say: 'All look away.' }];
+    const ceremony = await prepare({ changes: { people }, people: { act } });
+    expect(await codeOf(ceremony.start())).toBe('server-error');
+    expectRoot();
+    const { folder } = await ceremony.resume();
+    expect(filterRecordLines(await eventsOf(folder), 'exception')).toContainEqual(
+      expect.objectContaining({ decision: 'the token was revoked' }),
+    );
+  });
+
   it('is not there while another root token, created after the inventory, is valid', async () => {
     let other = '';
     const ceremony = await prepare();
