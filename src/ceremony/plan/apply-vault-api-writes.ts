@@ -55,13 +55,13 @@ export async function applyCeremonyScriptApiWrites(
   }
 }
 
-/** Reports whether a result of `findDifferingFields` names differing fields. */
 /** Returns the names of the written fields that the server now reports with other values, if any. */
 export async function findChangedFields(session: PeerSession, { path, data }: ApiWrite): Promise<string | undefined> {
   const comparison = await findDifferingFields(session, path, data);
   return isDifference(comparison) ? comparison : undefined;
 }
 
+/** Reports whether a result of `findDifferingFields` names differing fields. */
 function isDifference(comparison: string): boolean {
   return comparison !== 'none' && comparison !== 'unreadable' && comparison !== PARTLY_COMPARED;
 }

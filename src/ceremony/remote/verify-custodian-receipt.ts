@@ -19,6 +19,9 @@ export interface AuthorisedReceiptSigner {
   readonly share?: { readonly x: string; readonly fingerprint: string };
 }
 
+const ownsKey = ({ ssh, newSsh }: AuthorisedReceiptSigner, key: string | undefined): boolean =>
+  key !== undefined && [ssh, newSsh].includes(key);
+
 /**
  * Checks that a receipt matches this ceremony, script, step and nonce, answers an invitation that was sent, and is
  * signed by the custodian's key in the roster.
@@ -32,8 +35,8 @@ export function verifyCustodianReceipt(
   received: readonly CustodianReceiptBody[],
   { body }: CustodianReceipt,
   key: string | undefined,
-): AuthorisedReceiptSigner {
-  const owners = signers.filter(({ ssh, newSsh }) => key !== undefined && [ssh, newSsh].includes(key));
+): void {
+  const owners = signers.filter((one) => ownsKey(one, key));
   const signer = owners.find(({ holder }) => holder === body.custodian) ?? owners[0];
   if (key === undefined || signer?.holder !== body.custodian) {
     const signerName = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
@@ -66,7 +69,6 @@ export function verifyCustodianReceipt(
       hint: "Each custodian's signed receipt counts only once. Wait for the next custodian.",
     });
   }
-  return signer;
 }
 
 /**
@@ -86,10 +88,7 @@ export function isReceiptForEarlierInvitation(
   if (isCurrent || !isSameCeremony || !matchesSentInvitation(run, body)) return false;
   const digest = sha256(bytes);
   if (run.events.some((one) => one.event === 'receipt' && one.digest === digest)) return false;
-  return (
-    key !== undefined &&
-    signers.some(({ holder, ssh, newSsh }) => [ssh, newSsh].includes(key) && holder === body.custodian)
-  );
+  return signers.some((one) => ownsKey(one, key) && one.holder === body.custodian);
 }
 
 /** Reports whether the receipt's invitation details match those recorded when the invitation was sent. */

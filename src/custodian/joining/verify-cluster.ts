@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import { type PeerStatus, fetchPeerStatuses } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { type CeremonyInvitation, hasInvitationExpired } from '../../ceremony-protocol/messages/invitation.ts';
-import type { ClusterAccess } from '../../ceremony-protocol/cluster/cluster-access.ts';
+import { type ClusterAccess, formatClusterOrNamespaceName } from '../../ceremony-protocol/cluster/cluster-access.ts';
 import type { RemoteScript } from '../../ceremony-protocol/scripts/remote-scripts.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 import type { ScriptReview } from '../decision/facts.ts';
@@ -31,7 +31,7 @@ export async function verifyClusterMatchesInvitation({
   signal,
   script,
 }: InvitationContext): Promise<readonly PeerStatus[]> {
-  const expectedName = [script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
+  const expectedName = formatClusterOrNamespaceName(script.cluster, invitation.namespace);
   if (expectedName !== cluster.name) {
     throw new QuorateError('cluster-mismatch', `the ceremony script is for ${expectedName}, not for ${cluster.name}`, {
       hint: 'Do not send your share. Call the administrator.',

@@ -41,7 +41,9 @@ function check(
   held: readonly CustodianReceiptBody[] = [],
 ): Promise<string> {
   const receipt = { body, bytes: new Uint8Array(), signature: new Uint8Array() };
-  return codeOf(() => verifyCustodianReceipt(runOf(invitation), invitation, signers, held, receipt, key));
+  return codeOf(() => {
+    verifyCustodianReceipt(runOf(invitation), invitation, signers, held, receipt, key);
+  });
 }
 
 describe('a receipt', () => {
@@ -55,9 +57,11 @@ describe('a receipt', () => {
     ['by a key that nobody has', `SHA256:${'C'.repeat(43)}`],
   ])('signed %s is refused', async (_who, key) => {
     const receipt = { body: aReceipt(invitation), bytes: new Uint8Array(), signature: new Uint8Array() };
-    expect(await codeOf(() => verifyCustodianReceipt(runOf(invitation), invitation, signers, [], receipt, key))).toBe(
-      'signature-invalid',
-    );
+    expect(
+      await codeOf(() => {
+        verifyCustodianReceipt(runOf(invitation), invitation, signers, [], receipt, key);
+      }),
+    ).toBe('signature-invalid');
   });
 
   it('in the name of somebody without a key is refused', async () => {
@@ -113,8 +117,10 @@ describe('a receipt for an invitation that is over', () => {
     const later = anInvitation({ step: { ...invitation.step, id: 'settle' } });
     const receipt = { body: aReceipt(invitation), bytes, signature: new Uint8Array() };
     const run = runOf(invitation, later);
-    expect(await codeOf(() => verifyCustodianReceipt(run, later, signers, [], receipt, KEY))).toBe(
-      'nothing was thrown',
-    );
+    expect(
+      await codeOf(() => {
+        verifyCustodianReceipt(run, later, signers, [], receipt, KEY);
+      }),
+    ).toBe('nothing was thrown');
   });
 });
