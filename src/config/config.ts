@@ -8,6 +8,8 @@ import { QuorateError } from '../core/errors.ts';
 import { readTextFile } from '../core/files/files.ts';
 import { parseYamlDocument } from '../core/documents/yaml.ts';
 import { auditWatchSchema, resolveAuditWatchFilePaths } from './audit-watch.ts';
+import { readinessSchema, resolveReadinessFilePaths } from './readiness.ts';
+import { regionNameSchema, storageLocationSchema } from './storage-location.ts';
 import { hasUniqueMpcNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 
 /** Name of the file to load from the working folder when `--config` is not given. */
@@ -34,6 +36,8 @@ const peer = v.strictObject({
     ),
   ),
   'server-name': v.optional(tlsServerNameSchema),
+  /** Default: the cluster's region. */
+  'region': v.optional(regionNameSchema),
 });
 
 const clusterEntries = v.strictObject({
@@ -64,6 +68,10 @@ const clusterEntries = v.strictObject({
   'namespace': v.optional(v.pipe(v.string(), v.minLength(1))),
   'auth': v.optional(authSchema, { method: 'token' }),
   'roster': v.optional(filePathSchema),
+  /** Default: the cluster's name. */
+  'region': v.optional(regionNameSchema),
+  /** The folders that hold the files of `quorate snapshot save`. */
+  'snapshots': v.optional(v.array(storageLocationSchema)),
   /** The ID shown by `quorate status`. If set, a different cluster at the same addresses is rejected. */
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid('expected a cluster ID, as shown by quorate status'))),
   /** Sealable namespaces, and the rosters of their shares. */
@@ -127,6 +135,7 @@ export const configSchema = v.pipe(
     /** HAProxy settings, by cluster name. */
     edge: v.optional(v.record(name, edgeProxySchema), {}),
     watch: v.optional(auditWatchSchema, {}),
+    readiness: v.optional(readinessSchema, {}),
     records: v.optional(filePathSchema, 'records'),
   }),
   v.check(
@@ -169,8 +178,9 @@ export async function loadConfig(file: string): Promise<Config> {
     ]),
   );
   const watch = resolveAuditWatchFilePaths(config.watch, folder);
+  const readiness = resolveReadinessFilePaths(config.readiness, folder);
   const records = resolve(folder, config.records);
-  return { ...config, clusters, wallets, watch, records, file: resolve(file), folder, text };
+  return { ...config, clusters, wallets, watch, readiness, records, file: resolve(file), folder, text };
 }
 
 /** Loads the file given with `--config`, or else `quorate.yaml` in `cwd`. Returns undefined if there is neither. */
@@ -221,5 +231,7 @@ function withAbsolutePaths(cluster: ClusterConfig, folder: string): ClusterConfi
   resolved.namespaces = cluster.namespaces.map((one) =>
     one.roster === undefined ? one : { ...one, roster: resolve(folder, one.roster) },
   );
+  if (cluster.snapshots !== undefined)
+    resolved.snapshots = cluster.snapshots.map((one) => ({ ...one, folder: resolve(folder, one.folder) }));
   return resolved;
 }

@@ -1,13 +1,7 @@
 import * as v from 'valibot';
+import { storageLocationSchema, storagePathSchema } from './storage-location.ts';
 
 /** Schema of a node's `backup` section in `quorate.yaml`: the custodians, and the folders for the copies. */
-
-const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'expected a path'));
-
-export const regionNameSchema = v.pipe(
-  v.string(),
-  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a region name: letters, digits, dots and dashes'),
-);
 
 const custodian = v.strictObject({
   name: v.pipe(
@@ -17,7 +11,7 @@ const custodian = v.strictObject({
     v.regex(/^[\p{L}\p{N}][\p{L}\p{N}\p{M} .'@_-]*$/u, "expected a name of letters, digits, spaces and . ' @ _ -"),
   ),
   pgp: v.strictObject({
-    file: path,
+    file: storagePathSchema,
     fingerprint: v.pipe(
       v.string(),
       v.transform((text) => text.replace(/\s+/g, '').toUpperCase()),
@@ -35,13 +29,6 @@ const custodian = v.strictObject({
   ),
 });
 
-const copy = v.pipe(
-  v.union([path, v.strictObject({ folder: path, region: v.optional(regionNameSchema) })]),
-  v.transform((one): { folder: string; region?: string | undefined } =>
-    typeof one === 'string' ? { folder: one } : one,
-  ),
-);
-
 const MAX_CUSTODIANS = 32;
 const MAX_COPIES = 8;
 
@@ -51,7 +38,7 @@ export const walletBackupSchema = v.pipe(
     threshold: v.pipe(v.number(), v.integer(), v.minValue(2)),
     custodians: v.pipe(v.array(custodian), v.maxLength(MAX_CUSTODIANS)),
     /** Folders that are neither on the node nor in its cluster. Without any, `shares backup --to` names them. */
-    copies: v.optional(v.pipe(v.array(copy), v.maxLength(MAX_COPIES)), []),
+    copies: v.optional(v.pipe(v.array(storageLocationSchema), v.maxLength(MAX_COPIES)), []),
   }),
   v.check(
     ({ threshold, custodians }) => threshold <= custodians.length,

@@ -1,7 +1,8 @@
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
 import { DURATION_PATTERN } from '../core/duration.ts';
-import { walletBackupSchema, regionNameSchema } from './wallet-backup.ts';
+import { walletBackupSchema } from './wallet-backup.ts';
+import { regionNameSchema } from './storage-location.ts';
 
 /** Schema of the `wallets` section of `quorate.yaml`: the nodes, their KV stores and their auth settings. */
 

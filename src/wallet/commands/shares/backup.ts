@@ -1,7 +1,6 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { defineCommand } from '../../../cli/command.ts';
-import { regionNameSchema } from '../../../config/wallet-backup.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { ensureBackupCopies } from '../../backup/backup-copies.ts';
@@ -15,6 +14,7 @@ import {
   warnIfBackupOnSameDisk,
 } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
+import { regionNameSchema } from '../../../config/storage-location.ts';
 
 /** `quorate shares backup WALLET`: writes missing copies of this node's share backup, and reads every copy back. */
 export const command = defineCommand({
