@@ -146,6 +146,13 @@ export const configSchema = v.pipe(
     ({ clusters, edge }) => Object.keys(edge).every((key) => clusters[key]?.kubernetes === undefined),
     'edge (the HAProxy settings) needs a cluster with peers: HAProxy cannot connect through kubectl',
   ),
+  v.check(
+    ({ clusters, wallets, readiness }) =>
+      readiness.accept.every(({ cluster: name = '', wallet: walletName }) =>
+        walletName === undefined ? Object.hasOwn(clusters, name) : Object.hasOwn(wallets, walletName),
+      ),
+    'readiness.accept refers to a cluster or wallet that is not defined',
+  ),
 );
 
 export type PeerConfig = v.InferOutput<typeof peer>;

@@ -7,7 +7,7 @@ const GAP = '   ';
  * Formats a borderless table with an optional header, padding each column to its widest cell. Widths count visible
  * characters, so cells may contain colour codes.
  */
-export function formatTable(rows: readonly (readonly string[])[], header?: readonly string[]): string[] {
+export function formatTable(rows: readonly (readonly string[])[], header?: readonly string[], gap = GAP): string[] {
   const allRows = header === undefined ? rows : [header, ...rows];
   const widths: number[] = [];
   for (const row of allRows) {
@@ -16,7 +16,7 @@ export function formatTable(rows: readonly (readonly string[])[], header?: reado
   return allRows.map((row) =>
     row
       .map((cell, column) => cell + ' '.repeat((widths[column] ?? 0) - displayWidth(cell)))
-      .join(GAP)
+      .join(gap)
       .trimEnd(),
   );
 }

@@ -93,6 +93,16 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       },
     },
   },
+  'readiness': {
+    group: 'Operate a cluster',
+    summary: 'Report which losses each cluster and wallet survives',
+    load: () => import('../readiness/commands/readiness.ts'),
+  },
+  'offboard': {
+    group: 'Operate a cluster',
+    summary: 'List and replace the keys of a leaver or lost machine',
+    load: () => import('../readiness/commands/offboard.ts'),
+  },
   'recover': {
     group: 'Operate a cluster',
     summary: 'Restore a sealed cluster after a failed rotation',

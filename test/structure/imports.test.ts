@@ -27,6 +27,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'deploy': [...FOUNDATION, 'edge', 'wallet'],
   'separation': [...FOUNDATION, 'local-cluster', 'ceremony-protocol'],
   'watch': [...FOUNDATION, 'access', 'wallet', 'record', 'ceremony-protocol'],
+  'readiness': [...FOUNDATION, 'wallet', 'record', 'ceremony-protocol', 'ceremony', 'separation', 'recovery-kit'],
   'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'record', 'ceremony-protocol', 'ceremony'],
 };
 /** The entry point and the command table, above all features. */

@@ -38,11 +38,13 @@ const verifySnapshotScript = v.strictObject({
       v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, 'the name of an environment variable, without its value')),
     ),
   ),
+  /** States that `seal-config` reaches a spare copy of the seal's key, and not the copy that the servers use. */
+  'spare-seal': v.optional(v.boolean()),
 });
 
 type VerifySnapshotScript = v.InferOutput<typeof verifySnapshotScript>;
 
-const READABLE_CHECK = 'snapshot-readable';
+export const SNAPSHOT_READABLE_CHECK = 'snapshot-readable';
 const SEALED_NAMESPACES_CHECK = 'sealed-namespaces';
 /** The allowed settings. Any other could point the temporary server at production's storage, listeners or audit log. */
 const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
@@ -78,7 +80,7 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
       who: 'custodians',
       done: (run) => {
         const latestDigest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
-        return findRecordedChecks(run.events, READABLE_CHECK).some(
+        return findRecordedChecks(run.events, SNAPSHOT_READABLE_CHECK).some(
           ({ ok, facts }) => ok && facts?.['digest'] === latestDigest,
         );
       },
@@ -100,16 +102,17 @@ function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly 
 
 /**
  * Validates the seal configuration. Throws rather than returning findings, because `--accept` must not override these.
+ * @returns the names of the HSM tokens, for a `quorate-kms` seal.
  * @throws QuorateError `usage`, `document-invalid`.
  */
 async function assertSealConfig(
   { scriptFolder }: Pick<PreflightContext, 'scriptFolder'>,
-  { 'seal-config': file }: VerifySnapshotScript,
+  { 'seal-config': file, 'spare-seal': isSpare }: VerifySnapshotScript,
   { seal }: SnapshotFile,
-): Promise<void> {
+): Promise<readonly string[]> {
   if (seal === 'shamir') {
-    if (file !== undefined) throw new QuorateError('usage', 'the snapshot has a Shamir seal: omit --seal-config');
-    return;
+    if (file === undefined && isSpare !== true) return [];
+    throw new QuorateError('usage', `the snapshot has a Shamir seal: omit ${file === undefined ? '--spare-seal' : '--seal-config'}`);
   }
   if (file === undefined) {
     throw new QuorateError('usage', `the snapshot uses auto-unseal (${seal}), and cannot be opened without that seal`, {
@@ -117,9 +120,13 @@ async function assertSealConfig(
     });
   }
   const path = resolve(scriptFolder, file);
-  const { entries } = parseHcl(await readTextFile(path, undefined, { exactly: true }), path);
+  const text = await readTextFile(path, undefined, { exactly: true });
+  const { entries } = parseHcl(text, path);
   const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
-  if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
+  if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) {
+    const stanzas = seal === SEAL_TYPE ? parseServerConfig([{ name: path, text }]).seals : [];
+    return stanzas.flatMap(({ settings }) => validateSealSettings(settings, {}).settings.tokens.map(({ name }) => name));
+  }
   throw new QuorateError('document-invalid', `${path} must contain a seal stanza, and only seal settings`, {
     faults: others.map(({ line }) => ({
       message: 'this setting is not allowed in a seal configuration file',
@@ -131,7 +138,7 @@ async function assertSealConfig(
 
 async function unsealAndDecrypt(run: CeremonyContext, script: VerifySnapshotScript): Promise<void> {
   const { snapshot, roster } = await reloadChosenSnapshot(run, script);
-  await assertSealConfig(run, script, snapshot);
+  const hsmTokens = await assertSealConfig(run, script, snapshot);
   const { 'seal-config': file, 'seal-env': variables = [] } = script;
   const held = new InMemoryShares();
   const request = {
@@ -150,16 +157,23 @@ async function unsealAndDecrypt(run: CeremonyContext, script: VerifySnapshotScri
         }),
       );
     });
-    await recordResult(run, snapshot, result);
+    await recordResult(run, snapshot, result, {
+      'key id': snapshot.keyId,
+      'generation': roster?.generation ?? null,
+      ...(script['spare-seal'] === true ? { 'spare seal': true } : {}),
+      ...Object.fromEntries(hsmTokens.map((name, index) => [`hsm token ${index + 1}`, name])),
+    });
   } finally {
     held.wipe();
   }
 }
 
+/** @param subject the keys and the seal that the test used. The result vouches for no others. */
 async function recordResult(
   run: CeremonyContext,
   { digest, entries }: SnapshotFile,
   result: SnapshotDecryptionResult,
+  subject: Readonly<Record<string, string | number | boolean | null>>,
 ): Promise<void> {
   const { failures, ...counts } = result;
   const unread = counts.failed + (isFailedCheckOverridden(run, SEALED_NAMESPACES_CHECK) ? 0 : counts.sealed);
@@ -168,7 +182,7 @@ async function recordResult(
   const finding = ok
     ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealedNote}`
     : `${unread} of the snapshot's ${entries} entries cannot be read`;
-  await run.record({ event: 'check', code: READABLE_CHECK, ok, finding, facts: { digest, ...counts } });
+  await run.record({ event: 'check', code: SNAPSHOT_READABLE_CHECK, ok, finding, facts: { digest, ...counts, ...subject } });
   if (ok) {
     run.people.say(`  ${finding}`);
     return;

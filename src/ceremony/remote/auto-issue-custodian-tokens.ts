@@ -18,7 +18,7 @@ import { toAsciiRoleName } from '../../ceremony-protocol/tickets/custodian-token
 /** Issues tickets from the fixed token role. Each is sent inside the invitations, encrypted to its custodian's key. */
 
 /** The code of the `check` event that records one issued ticket. */
-const TICKET_CHECK = 'ticket';
+export const TICKET_CHECK = 'ticket';
 /** Tickets are replaced an hour before they expire, so that none expires while an invitation is being answered. */
 const REISSUE_AFTER_MS = (CUSTODIAN_TOKEN_TTL_SECONDS - 3600) * 1000;
 const REVOKE_TIMEOUT_MS = 5000;

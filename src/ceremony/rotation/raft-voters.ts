@@ -56,7 +56,7 @@ export async function checkRaftVoters(
       passedCheck(RAFT_VOTERS_CHECK_CODE, `storage is ${storageType}: check its health with that backend's tools`),
     ];
   }
-  const first = await readState(run, session);
+  const first = await readAutopilotState(run, session);
   if (!('servers' in first)) return [first];
   const targetIndex = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
   const deadline = Date.now() + timeoutMs;
@@ -64,7 +64,7 @@ export async function checkRaftVoters(
   let problems = findVoterProblems(state, targetIndex, run.cluster.peers.length);
   while (problems.length > 0 && Date.now() < deadline) {
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
-    const next = await readState(run, session);
+    const next = await readAutopilotState(run, session);
     if (!('servers' in next)) return [next];
     state = next;
     problems = findVoterProblems(state, targetIndex, run.cluster.peers.length);
@@ -80,7 +80,8 @@ export async function checkRaftVoters(
   ];
 }
 
-async function readState(
+/** Returns the autopilot state, or a failed check if the state cannot be read. */
+export async function readAutopilotState(
   run: Pick<CeremonyContext, 'signal'>,
   session: PeerSession,
 ): Promise<AutopilotState | PreflightFinding> {

@@ -39,6 +39,8 @@ export interface SnapshotMetadata extends SnapshotArchiveMetadata {
   readonly lineage: readonly string[];
   /** The number of OpenBao namespaces with their own seal, whose entries the cluster's shares do not decrypt. */
   readonly sealableNamespaces: number;
+  /** With `quorate-kms`: the HSM tokens that encrypted the root key, and the number needed to decrypt it. */
+  readonly hsmTokens?: { readonly names: readonly string[]; readonly threshold: number } | undefined;
 }
 
 const SEAL_CONFIG = 'core/seal-config';
@@ -126,8 +128,21 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
     seal: isShamir ? 'shamir' : seal.type,
     quorum: { shares: shareConfig?.secret_shares ?? 0, threshold: shareConfig?.secret_threshold ?? 0 },
     keyId: fingerprint(isShamir ? STORED_KEYS : RECOVERY_KEY),
+    hsmTokens: seal.type === SEAL_TYPE ? readHsmTokens(inspected.get(STORED_KEYS)) : undefined,
     lineage: WRITTEN_ONCE.filter((key) => inspected.has(key)).map(fingerprint),
   };
+}
+
+function readHsmTokens(storedKeys: Buffer | undefined): SnapshotMetadata['hsmTokens'] {
+  if (storedKeys === undefined) return undefined;
+  try {
+    const { shares, threshold } = readEnvelope(decodeBlobInfo(storedKeys));
+    return { names: shares.map(({ token }) => token), threshold };
+  } catch (error) {
+    // A later version of the plugin may have written the entry, and can still decrypt it.
+    rethrowUnlessQuorateError(error);
+    return undefined;
+  }
 }
 
 function readSealConfig(

@@ -149,9 +149,7 @@ async function findUsableParts(key: Key, now: Date): Promise<UsableParts> {
 }
 
 async function diagnoseEncryptionKey(key: Key, now: Date): Promise<QuorateError> {
-  const flagged = key.subkeys.filter((subkey) =>
-    subkey.bindingSignatures.some(({ keyFlags }) => ((keyFlags?.[0] ?? 0) & ENCRYPT_KEY_FLAGS) !== 0),
-  );
+  const flagged = key.subkeys.filter(canEncrypt);
   if (flagged.length === 0) return createUnusableKeyError('it can only sign: it has no encryption key');
   for (const subkey of flagged) {
     const { bits } = subkey.getAlgorithmInfo();
@@ -185,6 +183,24 @@ async function earliestExpiry(key: Key, encryption: Key | Subkey, now: Date): Pr
   const dates = [primary, subkey].filter((one) => one instanceof Date);
   return dates.length === 0 ? null : new Date(Math.min(...dates.map((date) => date.getTime())));
 }
+
+/**
+ * Returns the time from which a public key can no longer encrypt, even if that time has passed; undefined for never.
+ * @throws QuorateError `key-unusable` if the input is not a public key.
+ */
+export async function readPublicKeyExpiry(
+  input: Uint8Array,
+): Promise<{ readonly fingerprint: string; readonly expires: Date | undefined }> {
+  const key = await readPublicKey(input);
+  const toMs = (time: Date | number | null): number => (time === null ? 0 : time.valueOf());
+  const encrypting = key.subkeys.filter(canEncrypt);
+  const subkeyTimes = await Promise.all(encrypting.map(async (one) => toMs(await one.getExpirationTime())));
+  const last = Math.min(toMs(await key.getExpirationTime()), encrypting.length === 0 ? Infinity : Math.max(...subkeyTimes));
+  return { fingerprint: key.getFingerprint().toUpperCase(), expires: last === Infinity ? undefined : new Date(last) };
+}
+
+const canEncrypt = ({ bindingSignatures }: Subkey): boolean =>
+  bindingSignatures.some(({ keyFlags }) => ((keyFlags?.[0] ?? 0) & ENCRYPT_KEY_FLAGS) !== 0);
 
 function checkValidity(expires: Date | null, { now, minimumValidityDays }: PgpKeyCheckOptions): void {
   if (expires === null || expires.getTime() - now.getTime() >= minimumValidityDays * DAY_MS) return;

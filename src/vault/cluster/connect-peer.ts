@@ -89,6 +89,9 @@ export function connectPeer(settings: PeerSettings): Peer {
     get certificateName() {
       return client.transport.certificateName;
     },
+    get certificateExpiry() {
+      return client.transport.certificateExpiry;
+    },
     sealStatus,
     async health(options) {
       const response = await client.call({ ...options, ...toCall(apiCall('health')) });

@@ -227,6 +227,7 @@ export interface Peer {
   readonly certificate: string | undefined;
   /** The name for which that certificate was verified. */
   readonly certificateName?: string | undefined;
+  readonly certificateExpiry?: Date | undefined;
   sealStatus(options?: VaultRequestOptions): Promise<SealStatus>;
   health(options?: VaultRequestOptions): Promise<HealthStatus>;
   /** @throws `sealed` while sealed. */

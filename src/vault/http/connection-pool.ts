@@ -43,8 +43,8 @@ interface ConnectionSettings {
   readonly ignoredProxyVariable: string | undefined;
   /** Timeout in milliseconds for the TCP and TLS handshakes together. A proxy tunnel gets the same again. */
   readonly timeout: number;
-  /** Called with the leaf certificate's SHA-256 and verified name for each accepted TLS connection. */
-  readonly onCertificate: (fingerprint: string, name: string) => void;
+  /** Called with the leaf certificate's SHA-256, verified name and expiry for each accepted TLS connection. */
+  readonly onCertificate: (fingerprint: string, name: string, expiry: Date | undefined) => void;
 }
 
 /**
@@ -150,7 +150,7 @@ export class PeerHttpAgent extends Agent {
         const fingerprint = getLeafFingerprint(socket);
         if (verificationError === undefined && fingerprint !== undefined) {
           const podName = isPod ? findPodNameInCertificate(tlsConfig, socket.getPeerCertificate()) : undefined;
-          onCertificate(fingerprint, podName ?? tlsConfig.expected);
+          onCertificate(fingerprint, podName ?? tlsConfig.expected, socket.getPeerX509Certificate()?.validToDate);
         }
         settle(verificationError);
       });

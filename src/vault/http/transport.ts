@@ -69,6 +69,7 @@ export class HttpTransport {
   #portForwarder: PortForwarder | undefined;
   #certificate: string | undefined;
   #certificateName: string | undefined;
+  #certificateExpiry: Date | undefined;
 
   /** @throws QuorateError `usage` for a bad address. Files are read at the first request. */
   constructor(settings: PeerSettings) {
@@ -85,6 +86,10 @@ export class HttpTransport {
   /** The name for which that certificate was verified. */
   get certificateName(): string | undefined {
     return this.#certificateName;
+  }
+
+  get certificateExpiry(): Date | undefined {
+    return this.#certificateExpiry;
   }
 
   async request(request: TransportRequest): Promise<TransportResponse> {
@@ -264,7 +269,8 @@ export class HttpTransport {
       proxyContext: proxy?.protocol === 'https' ? await loadProxyTlsContext(settings) : undefined,
       ignoredProxyVariable,
       timeout: HANDSHAKE_TIMEOUT_MS,
-      onCertificate: (fingerprint, name) => {
+      onCertificate: (fingerprint, name, expiry) => {
+        this.#certificateExpiry = expiry;
         this.#certificateName = name;
         this.#certificate = fingerprint;
       },

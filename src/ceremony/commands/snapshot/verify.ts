@@ -24,6 +24,9 @@ const openOptions = {
     repeat: true,
     description: 'pass this environment variable to the seal, such as VAULT_TOKEN',
   },
+  'spare-seal': {
+    description: "record that --seal-config reaches a spare copy of the seal's key, not the servers' HSM or key service",
+  },
   ...localCeremonyOptions,
 } as const;
 
@@ -52,6 +55,7 @@ export const command = defineCommand({
           'server': values.server,
           'seal-config': sealConfig === undefined ? undefined : resolve(context.cwd, sealConfig),
           'seal-env': values['seal-env'],
+          'spare-seal': values['spare-seal'],
         }),
       });
     }

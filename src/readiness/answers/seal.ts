@@ -1,0 +1,41 @@
+import { isEvidenceCurrent } from '../../core/evidence.ts';
+import { type ClusterFacts, type Facts, isUnreadable } from '../facts/facts.ts';
+import { type Answer, answerUnknown, answerYes, citeEvidence, isGap, requireAll } from './answer.ts';
+import { assessSnapshots, formatSnapshotTestCommand, listSnapshotTests, type SnapshotTest } from './snapshots.ts';
+
+/**
+ * Answers whether an auto-unseal cluster survives the loss of one HSM or of its key service. Recovery shares cannot
+ * replace the seal's key, so the only evidence is a snapshot that was decrypted without that HSM or service.
+ */
+export function assessSealLoss(facts: Facts, cluster: ClusterFacts): Answer {
+  const { policy } = facts;
+  // Only a recent snapshot shows which seal key the servers use now.
+  const snapshots = assessSnapshots(facts, cluster, cluster.snapshots);
+  const [newest] = cluster.snapshots
+    .flatMap((folder) => (folder.newest === undefined || isUnreadable(folder.newest) ? [] : [folder.newest]))
+    .toSorted((one, other) => Date.parse(other.manifest.taken) - Date.parse(one.manifest.taken));
+  if (newest === undefined || isGap(snapshots)) return snapshots;
+  const tests = listSnapshotTests(facts, cluster).filter(
+    ({ isPassed, keyId, time }) => isPassed && keyId === newest.manifest['key-id'] && isEvidenceCurrent({ kind: 'snapshot-test', time }, policy),
+  );
+  const cite = ({ record, time }: SnapshotTest, how: string): Answer =>
+    answerYes(how, [citeEvidence('snapshot-test', `decryption test ${record} ${how}`, time, policy)]);
+  const command = formatSnapshotTestCommand(cluster.name, newest);
+  const spareTest = tests.find(({ usedSpareSeal }) => usedSpareSeal);
+  const { names = [], threshold = 0 } = newest.hsmTokens ?? {};
+  if (names.length <= threshold || spareTest !== undefined) {
+    return spareTest === undefined
+      ? answerUnknown(`no spare copy of the key of the ${newest.manifest.seal} seal was tested; without that key, the cluster and its snapshots are lost`, `${command} --spare-seal`)
+      : requireAll("with a spare copy of the seal's key", [cite(spareTest, 'with the spare seal')]);
+  }
+  return requireAll(
+    `any ${threshold} of ${names.length} HSM tokens unseal the cluster`,
+    names.map((lost) => {
+      // A token under an unknown name could be the lost one.
+      const test = tests.find(({ hsmTokens }) => hsmTokens.length > 0 && hsmTokens.every((name) => name !== lost && names.includes(name)));
+      return test === undefined
+        ? answerUnknown(`no snapshot was decrypted with a seal stanza that omits the HSM token ${lost}`, command)
+        : cite(test, `without ${lost}`);
+    }),
+  );
+}
