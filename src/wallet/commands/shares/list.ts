@@ -13,7 +13,7 @@ import {
   getExitStatusForKvStoreErrors,
   connectToNodeKvStores,
   createOperatorSessionCache,
-} from './operator-vault-sessions.ts';
+} from '../../cli/operator-vault-sessions.ts';
 import {
   loadConfiguredWallet,
   type SameClusterNodeGroups,

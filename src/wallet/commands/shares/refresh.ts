@@ -25,7 +25,7 @@ import {
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';

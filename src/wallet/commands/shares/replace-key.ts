@@ -12,7 +12,7 @@ import { verifyStatementAndGetShareEpoch } from '../../shares/share-version-stat
 import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
-import { connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */

@@ -24,7 +24,7 @@ import {
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { createOperatorSessionCache } from './operator-vault-sessions.ts';
+import { createOperatorSessionCache } from '../../cli/operator-vault-sessions.ts';
 import {
   type ConfiguredWallet,
   loadConfiguredWallet,

@@ -3,7 +3,7 @@ import { replaceFile } from '../../../core/files/files.ts';
 import { collectShareStatusStatements } from '../../shares/sync-share-status-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /**

@@ -10,7 +10,7 @@ import { type CommitmentChecker, type MpcNodeKvStoreContents, verifyWallet } fro
 import { toWalletFindingJson, type WalletFinding, type WalletFindingJson } from '../../shares/wallet-finding.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyShareWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import {
   type WalletWithConfig,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/operator-vault-sessions.ts';
+import { createOperatorSessionCache } from '../../../../src/wallet/cli/operator-vault-sessions.ts';
 import type { WalletWithConfig } from '../../../../src/wallet/cli/load-wallet.ts';
 import type { CommandContext } from '../../../../src/cli/command-context.ts';
 

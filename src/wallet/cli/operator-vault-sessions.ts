@@ -1,16 +1,16 @@
-import type { CommandContext } from '../../../cli/command-context.ts';
-import { EXIT, type ExitStatus, isQuorateError } from '../../../core/errors.ts';
-import type { PeerSession } from '../../../vault/cluster/peer.ts';
-import { logInToCluster } from '../../../cli/log-in.ts';
-import { createKvShareStore } from '../../shares/kv-store.ts';
-import type { MpcNodeKvStoreConnection } from '../../shares/sync-share-status-statements.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
+import { EXIT, type ExitStatus, isQuorateError } from '../../core/errors.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import { createKvShareStore } from '../shares/kv-store.ts';
+import type { MpcNodeKvStoreConnection } from '../shares/sync-share-status-statements.ts';
 import {
   fetchSessionClusterId,
   type WalletWithConfig,
   getShareLocation,
   assertNodeClusterId,
   type SameClusterNodeGroups,
-} from '../../cli/load-wallet.ts';
+} from './load-wallet.ts';
 
 interface Stores {
   readonly reached: readonly MpcNodeKvStoreConnection[];
@@ -65,7 +65,7 @@ export function getExitStatusForKvStoreErrors(errors: readonly Error[]): ExitSta
  * login is rethrown, not retried.
  * @throws QuorateError `usage` (no such node), `cluster-mismatch`, and login errors.
  */
-type OperatorSessionCache = (loadedWallet: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
+export type OperatorSessionCache = (loadedWallet: WalletWithConfig, node: string) => Promise<OperatorVaultSession>;
 
 export interface OperatorVaultSession {
   /** The session, in the node's namespace. */
