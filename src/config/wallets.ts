@@ -103,7 +103,7 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
             ),
             [],
           ),
-          /** Region of the node and its cluster. Default: the cluster's name. */
+          /** Region of the node, and of its cluster if that has none. Default: the cluster's region, or its name. */
           'region': v.optional(regionNameSchema),
           'backup': v.optional(walletBackupSchema),
           /** The node's root certificate for TLS between nodes, as printed by `quorate node tls --root`. */

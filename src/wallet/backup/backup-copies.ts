@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
+import type { StorageLocation } from '../../config/storage-location.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
@@ -10,7 +11,7 @@ import { sha256OfText } from '../shares/envelope.ts';
 import type { BackupReport, ShareEpochState, Wallet } from '../shares/share-version-state.ts';
 import { hashBackupCustodianList } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
-import { publishBackupReport } from '../shares/confirm-new-and-retire-old-shares.ts';
+import { publishBackupReport } from '../shares/backup-reports.ts';
 import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {
   listEncryptedBackupFiles,
@@ -19,14 +20,18 @@ import {
   readBackupFile,
   readBackupManifest,
   BACKUP_SIGNATURE_FILE,
+  type SignedBackupManifest,
   verifyBackupManifest,
 } from './manifest.ts';
 import { COMBINE_PASSPHRASE_PIECES_SCRIPT, renderRestoreInstructions } from './restore-instructions.ts';
 
 /** The folders and custodians of a node's backups. */
 export interface BackupPlan extends ShareBackupDependencies {
-  /** The paths in `copies` are absolute. */
   readonly config: WalletBackupConfig;
+  /** The absolute paths of all copies. `listed` is the hash of a copy's entry in quorate.yaml. */
+  readonly folders: readonly (StorageLocation & { readonly listed?: string })[];
+  /** Returns the time of each custodian's last valid drill in a backup's folder. */
+  readonly readDrills: (folder: string, signed: SignedBackupManifest) => Promise<ReadonlyMap<string, string>>;
   /** The node's home folder. The copies must survive its loss. */
   readonly home: string;
 }
@@ -45,7 +50,7 @@ type FoundBackup = { readonly folder: string } & ({ readonly backup: ShareBackup
 /**
  * Ensures that every folder of the plan holds the backup of a committed epoch, and reads each copy back. Copies an
  * existing backup rather than creating another, and never overwrites or deletes one. If a folder fails, the others
- * still get their copies, and the report is published before the error is thrown.
+ * still get their copies, and the report is published before the error is thrown, even if it lists no copy.
  * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createShareBackup`.
  */
 export async function ensureBackupCopies(
@@ -60,48 +65,75 @@ export async function ensureBackupCopies(
     failures.push(error);
   };
   const targets = [];
-  for (const { folder, region } of plan.config.copies) {
+  for (const { folder, region, listed } of plan.folders) {
     try {
       const offDisk = await isOnSeparateFileSystem(folder, plan.home);
       targets.push({
         folder,
         offDisk,
         region,
+        listed,
         found: await findBackups(wallet, node.name, epoch, plan.config, folder),
       });
     } catch (error) {
       recordFailure(error);
     }
   }
-  if (targets.length === 0 && failures[0] !== undefined) throw failures[0];
+  const emptyReport: BackupReport = {
+    wallet: wallet.name,
+    epoch: epoch.epoch,
+    time: new Date().toISOString(),
+    commit: sha256OfText(epoch.commit ?? ''),
+    custodians: hashBackupCustodianList(plan.config),
+    copies: [],
+    drills: [],
+  };
+  const reportNoCopy = async (error: unknown): Promise<never> => {
+    rethrowUnexpected(error);
+    await publishBackupReport(wallet, node, emptyReport);
+    throw error;
+  };
+  if (targets.length === 0 && failures[0] !== undefined) return reportNoCopy(failures[0]);
   const [existing] = targets.flatMap(({ found }) => found.filter((one) => 'backup' in one));
-  const backup = existing?.backup ?? (await createShareBackup(wallet, node, epoch, plan.config, plan));
-  const { hash, manifest } = backup.signed;
+  const backup =
+    existing?.backup ?? (await createShareBackup(wallet, node, epoch, plan.config, plan).catch(reportNoCopy));
+  const { hash } = backup.signed;
   const copies: BackupCopy[] = [];
-  for (const { folder: parent, offDisk, region, found } of targets) {
+  const reportedCopies: BackupReport['copies'] = [];
+  for (const { folder: parent, offDisk, region, listed, found } of targets) {
     try {
       const existingFolder = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
       const folder = existingFolder ?? (await writeCopy(parent, backup));
       if (existingFolder === undefined) await readBackup(wallet, folder);
       copies.push({ folder, offDisk, ...omitUndefined({ region }), written: existingFolder === undefined });
+      reportedCopies.push({ offDisk, ...omitUndefined({ region, listed }) });
     } catch (error) {
       recordFailure(error);
     }
   }
-  const report: BackupReport = {
-    wallet: wallet.name,
-    epoch: epoch.epoch,
-    commit: sha256OfText(epoch.commit ?? ''),
-    manifest: hash,
-    custodians: manifest.madeFor,
-    copies: copies.map(({ offDisk, region }) => ({ offDisk, ...omitUndefined({ region }) })),
-  };
+  const drills = await collectLastDrills(plan, copies, backup.signed);
+  const report: BackupReport = { ...emptyReport, manifest: hash, copies: reportedCopies, drills };
   const [failure] = failures;
   if (failure === undefined) return { report, copies };
-  if (copies.length === 0) throw failure;
-  await publishBackupReport(node, report);
+  if (copies.length === 0) return reportNoCopy(failure);
+  await publishBackupReport(wallet, node, report);
   const verifiedNote = `The backup was verified in ${copies.map(({ folder }) => folder).join(', ')}.`;
   throw new QuorateError(failure.code, failure.message, { hint: `${verifiedNote} ${failure.hint ?? ''}` });
+}
+
+/** Returns each custodian's last valid drill in any of the copies. */
+async function collectLastDrills(
+  { readDrills }: BackupPlan,
+  copies: readonly BackupCopy[],
+  signed: SignedBackupManifest,
+): Promise<BackupReport['drills']> {
+  const last = new Map<string, string>();
+  for (const { folder } of copies.filter(({ written }) => !written)) {
+    for (const [custodian, time] of await readDrills(folder, signed)) {
+      if (time > (last.get(custodian) ?? '')) last.set(custodian, time);
+    }
+  }
+  return [...last].map(([custodian, time]) => ({ custodian, time }));
 }
 
 /** Reads and verifies all files of a node's backups of an epoch in `parent`. Skips backups for other custodians. */

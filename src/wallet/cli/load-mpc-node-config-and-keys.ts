@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/command-context.ts';
 import type { WalletBackupConfig } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { QuorateError } from '../../core/errors.ts';
+import { QuorateError, rethrowUnexpected } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { BackupPlan, BackupCopy } from '../backup/backup-copies.ts';
 import { assertNoSharedCustodians } from '../backup/custodians.ts';
@@ -94,12 +94,29 @@ export async function loadBackupPlan(
   }
   assertNoSharedCustodians(loadedWallet.wallet.name, loadedWallet.config.nodes);
   const baseFolder = (await context.config())?.folder ?? context.cwd;
-  const allCopies = [
-    ...config.copies.map((copy) => ({ ...copy, folder: resolve(baseFolder, copy.folder) })),
+  const { hashListedBackupCopy } = await import('../shares/wallet-from-config.ts');
+  const folders = [
+    ...config.copies.map((copy) => ({
+      ...copy,
+      folder: resolve(baseFolder, copy.folder),
+      listed: hashListedBackupCopy(copy),
+    })),
     ...extraCopies,
   ];
   return {
-    config: { ...config, copies: [...new Map(allCopies.map((copy) => [copy.folder, copy])).values()] },
+    config,
+    folders: [...new Map(folders.map((copy) => [copy.folder, copy])).values()],
+    readDrills: async (folder, signed) => {
+      const { readBackupDrills } = await import('../backup/drill.ts');
+      try {
+        return (await readBackupDrills(folder, signed, (await context.programs()).sshKeygen)).last;
+      } catch (error) {
+        // The backup itself is intact, and a refresh must not wait for its drills.
+        rethrowUnexpected(error);
+        context.output.warn(`the backup drills in ${folder} are not reported: ${error.message}`);
+        return new Map();
+      }
+    },
     home: resolveMpcNodeHomeFolder(context, values.home),
     openpgp: await context.openpgp(),
     readKey: (file) => readFileWithLimit(resolve(baseFolder, file)),

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
 import type { AuthSettings } from '../../config/auth-methods.ts';
-import type { ClusterConfig, WalletConfig } from '../../config/config.ts';
+import type { Config, WalletConfig } from '../../config/config.ts';
 import type { OptionValues } from '../../cli/command.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -11,6 +11,7 @@ import { logInToCluster } from '../../cli/log-in.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
 import type { Wallet } from '../shares/share-version-state.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
+import { findSharedClusters, type SameClusterNodeGroups } from '../shares/node-locations.ts';
 import { createAlwaysFailingSigner } from '../shares/signing.ts';
 import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
 
@@ -256,42 +257,6 @@ export async function connectToNodeKvStore(
   return { name, state, keys, store: createKvShareStore(session, mount, loadedWallet.wallet, context.signal) };
 }
 
-type Clusters = Readonly<Record<string, ClusterConfig>>;
-
-/** Groups of nodes that share a cluster, whose root token can read all their KV stores. */
-export type SameClusterNodeGroups = readonly (readonly string[])[];
-
-/**
- * Returns the groups of nodes that share a cluster. Clusters with a common address or ID are the same, whatever their
- * names in quorate.yaml. `reportedIds` adds the IDs that the clusters report, by node.
- */
-function findSharedClusters(
-  { nodes }: WalletConfig,
-  clusters: Clusters,
-  reportedIds: ReadonlyMap<string, string> = new Map(),
-): SameClusterNodeGroups {
-  const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
-  for (const [node, { cluster }] of Object.entries(nodes)) {
-    const clusterConfig = clusters[cluster];
-    const marks = new Set([
-      ...(clusterConfig?.peers ?? []).map(({ address }) => address.replace(/\/+$/, '').toLowerCase()),
-      ...[clusterConfig?.['cluster-id'], reportedIds.get(node)]
-        .filter((id) => id !== undefined)
-        .map((id) => id.toLowerCase()),
-    ]);
-    const [first, ...others] = groups.filter((group) => [...marks].some((identifier) => group.marks.has(identifier)));
-    if (first === undefined) groups.push({ marks, members: [node] });
-    else {
-      for (const one of [...others, { marks, members: [node] }]) {
-        first.members.push(...one.members);
-        for (const identifier of one.marks) first.marks.add(identifier);
-      }
-      for (const one of others) groups.splice(groups.indexOf(one), 1);
-    }
-  }
-  return groups.filter(({ members }) => members.length > 1).map(({ members }) => members);
-}
-
 /** @throws QuorateError `policy` if nodes share a cluster, unless `accepted`. */
 function assertSeparateClusters(wallet: string, sharedClusters: SameClusterNodeGroups, accepted: boolean): void {
   const [group] = sharedClusters;
@@ -302,7 +267,7 @@ function assertSeparateClusters(wallet: string, sharedClusters: SameClusterNodeG
 }
 
 /** @throws QuorateError `policy` if two nodes have the same KV path, where they would overwrite each other. */
-function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
+function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Config['clusters']): void {
   const nodeByLocation = new Map<string, string>();
   for (const [node, { cluster, namespace, mount }] of Object.entries(nodes)) {
     const effectiveNamespace =

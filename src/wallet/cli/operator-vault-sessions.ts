@@ -3,14 +3,9 @@ import { EXIT, type ExitStatus, isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { createKvShareStore } from '../shares/kv-store.ts';
+import type { SameClusterNodeGroups } from '../shares/node-locations.ts';
 import type { MpcNodeKvStoreConnection } from '../shares/sync-share-status-statements.ts';
-import {
-  fetchSessionClusterId,
-  type WalletWithConfig,
-  getShareLocation,
-  assertNodeClusterId,
-  type SameClusterNodeGroups,
-} from './load-wallet.ts';
+import { fetchSessionClusterId, type WalletWithConfig, getShareLocation, assertNodeClusterId } from './load-wallet.ts';
 
 interface Stores {
   readonly reached: readonly MpcNodeKvStoreConnection[];

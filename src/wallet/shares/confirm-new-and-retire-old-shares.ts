@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { publishBackupReport } from './backup-reports.ts';
 import { isVerifiableScheme, verifyShareCommitment } from './feldman-commitment.ts';
 import {
   computeTestSignatureChallenge,
@@ -11,8 +12,6 @@ import {
 } from './share-retirement-checks.ts';
 import { sha256OfText, type ShareHeader } from './envelope.ts';
 import {
-  SHARE_BACKED_UP_STATEMENT_FORMAT,
-  type BackupReport,
   type ShareEpochState,
   type ShareValidityEvidence,
   OLD_SHARES_RETIRED_STATEMENT_FORMAT,
@@ -178,14 +177,6 @@ async function findWalletKey(
   );
 }
 
-export async function publishBackupReport(node: MpcNode, report: BackupReport): Promise<void> {
-  await publishShareStatusStatement(
-    node,
-    'backed-up',
-    serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report),
-  );
-}
-
 /**
  * Destroys the node's shares of all epochs before the committed one, once every node has confirmed that epoch.
  * @returns whether it retired them.
@@ -209,7 +200,7 @@ export async function retireOldShares(
   if (olderEpochs.length === 0 && !listNodesKeepingPreviousShare(wallet, walletState, current).includes(node.name))
     return false;
   // The statements may be stale, so verify the backup and then the share once more.
-  if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
+  if (node.backUp !== undefined) await publishBackupReport(wallet, node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
   for (const epoch of olderEpochs) await destroyShareVersion(node, epoch);
   await publishShareStatusStatement(

@@ -24,7 +24,13 @@ const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
  * Versions up to 47e7b612 reject a list with an unknown kind, but ignore a statement that they cannot verify. So that
  * nodes that are not yet upgraded still boot, newer kinds are stored as `retired`, with the kind prefixed to the text.
  */
-const PREFIXED_KINDS: readonly ShareStatusStatementType[] = ['confirmed', 'backed-up', 'readable'];
+const PREFIXED_KINDS: readonly ShareStatusStatementType[] = [
+  'confirmed',
+  'backed-up',
+  'readable',
+  'read-back',
+  'trial-restore',
+];
 
 const envelopesSchema = v.strictObject({ envelopes: v.array(storedShareEnvelopeSchema) });
 const listSchema = v.array(v.pipe(publishedShareStatusStatementSchema, v.transform(fromStored)));

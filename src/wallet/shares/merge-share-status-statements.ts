@@ -4,6 +4,7 @@ import {
   verifyStatementAndGetShareEpoch,
   type PublishedShareStatusStatement,
   computeWalletState,
+  omitSupersededStatements,
   type Wallet,
 } from './share-version-state.ts';
 
@@ -11,7 +12,7 @@ type Lists = readonly (readonly PublishedShareStatusStatement[])[];
 /** Statements indexed by kind, node and text. Two signatures of one node on the same text count as one statement. */
 type SignedStatements = ReadonlyMap<string, { readonly one: PublishedShareStatusStatement; readonly epoch: number }>;
 
-/** Merges the lists into the distinct statements signed by pinned nodes, omitting epochs that all nodes have left. */
+/** Merges the lists into the distinct statements signed by pinned nodes, omitting superseded reports and the epochs that all nodes have left. */
 export function mergeShareStatusStatements(wallet: Wallet, ...lists: Lists): readonly PublishedShareStatusStatement[] {
   return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
@@ -72,9 +73,10 @@ function pruneStatements(wallet: Wallet, verified: SignedStatements): readonly P
   for (const { one, epoch } of entries) {
     if (one.kind === 'retired') lastRetired.set(one.node, Math.max(epoch, lastRetired.get(one.node) ?? 0));
   }
-  return entries
+  const needed = entries
     .filter(({ one, epoch }) => epoch >= oldestEpoch || (one.kind === 'retired' && epoch === lastRetired.get(one.node)))
     .map(({ one }) => one);
+  return omitSupersededStatements(wallet, needed);
 }
 
 /**

@@ -1,5 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { discardFailedShareRefreshes, isRefreshBlockedForNode } from './abandon-refresh.ts';
+import { publishBackupReport } from './backup-reports.ts';
 import {
   canConfirmRefreshAutomatically,
   isRevertInProgress,
@@ -34,7 +35,6 @@ import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import {
   verifyStoredShare,
   confirmNewSharesAutomatically,
-  publishBackupReport,
   retireOldShares,
 } from './confirm-new-and-retire-old-shares.ts';
 import { renumberStagedShare } from './stage-new-share.ts';
@@ -204,7 +204,7 @@ async function backUpAndConfirm(
 ): Promise<RefreshStepResult | undefined> {
   if (isShareLost(current, node.name)) return undefined;
   if (node.backUp !== undefined && listNodesWithoutBackup(wallet, current).includes(node.name)) {
-    await publishBackupReport(node, await node.backUp(current));
+    await publishBackupReport(wallet, node, await node.backUp(current));
     return { did: 'backed up', epoch: current.epoch };
   }
   const isConfirmed = await confirmNewSharesAutomatically(wallet, node, walletState, current);

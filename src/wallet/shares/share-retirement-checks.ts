@@ -1,7 +1,7 @@
+import { hasReportedBackup } from './backup-reports.ts';
 import { isVerifiableScheme } from './feldman-commitment.ts';
 import { sha256OfText } from './envelope.ts';
 import {
-  type BackupReport,
   NEW_SHARES_WORK_STATEMENT_FORMAT,
   type ShareEpochState,
   type ShareValidityEvidence,
@@ -23,17 +23,9 @@ export function computeTestSignatureChallenge({ commit = '' }: ShareEpochState):
   return sha256OfText(`quorate-challenge/1\n${commit}`);
 }
 
-/** Returns the reports of a node's backups that were created for its current custodians. */
-export function listCurrentBackups(wallet: Wallet, epoch: ShareEpochState, node: string): readonly BackupReport[] {
-  const custodians = wallet.backups?.get(node);
-  return (epoch.backups.get(node) ?? []).filter((one) => custodians === undefined || one.custodians === custodians);
-}
-
-/** Returns the nodes that must have a backup of the epoch, but have reported none. */
+/** Returns the nodes that must have a backup of the epoch, but have reported none, or could not read it. */
 export function listNodesWithoutBackup(wallet: Wallet, epoch: ShareEpochState): string[] {
-  return [...(wallet.backups?.keys() ?? [])]
-    .filter((node) => listCurrentBackups(wallet, epoch, node).length === 0)
-    .sort();
+  return [...(wallet.backups?.keys() ?? [])].filter((node) => !hasReportedBackup(wallet, epoch, node)).sort();
 }
 
 export function listNodesWithLostShare(wallet: Wallet, epoch: ShareEpochState): string[] {

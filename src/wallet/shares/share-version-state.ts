@@ -84,7 +84,12 @@ export const NEW_SHARES_WORK_STATEMENT_FORMAT = {
   }),
 } as const;
 
-/** States that the node has read back these copies of its share's backup. */
+const backupCopySchema = v.strictObject({ offDisk: v.boolean(), region: v.exactOptional(plainText(64)) });
+
+/**
+ * States that the node has read back these copies of its share's backup, at an unknown time. Versions up to d52d2e56
+ * know no other report, and retire no epoch without this one.
+ */
 export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
   format: 'quorate-backed-up/1',
   schema: v.strictObject({
@@ -94,10 +99,45 @@ export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
     manifest: statementHashSchema,
     /** The hash of the threshold and the custodians, so that a changed list is noticed. */
     custodians: statementHashSchema,
-    copies: v.array(v.strictObject({ offDisk: v.boolean(), region: v.exactOptional(plainText(64)) })),
+    copies: v.array(backupCopySchema),
   }),
 } as const;
-export type BackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT.schema>;
+export type UndatedBackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT.schema>;
+
+const timestampSchema = v.pipe(v.string(), v.isoTimestamp());
+/** The first fields of a statement that a later one supersedes: see `isLaterStatement`. */
+const renewableEntries = {
+  wallet: walletOrNodeNameSchema,
+  epoch: epochSchema,
+  sequence: v.pipe(v.number(), v.safeInteger(), v.minValue(1)),
+  time: timestampSchema,
+  commit: statementHashSchema,
+};
+
+/** States which copies of its share's backup the node could read back at `time`: possibly none. */
+export const BACKUP_READ_BACK_STATEMENT_FORMAT = {
+  format: 'quorate-backed-up/2',
+  schema: v.strictObject({
+    ...renewableEntries,
+    /** Absent if no copy was readable. */
+    manifest: v.exactOptional(statementHashSchema),
+    custodians: statementHashSchema,
+    /** `listed` is the hash of the copy's entry in quorate.yaml. A copy from `--to` has none. */
+    copies: v.array(v.strictObject({ ...backupCopySchema.entries, listed: v.exactOptional(statementHashSchema) })),
+    /** Each custodian's last valid drill in these copies. */
+    drills: v.array(v.strictObject({ custodian: plainText(160), time: timestampSchema })),
+  }),
+} as const;
+export type DatedBackupReport = v.InferOutput<typeof BACKUP_READ_BACK_STATEMENT_FORMAT.schema>;
+/** The result of a read-back, which gets its sequence when it is published. */
+export type BackupReport = Omit<DatedBackupReport, 'sequence'>;
+
+/** States that these custodians decrypted a backup on the node, and that it held the committed share. */
+export const TRIAL_RESTORE_STATEMENT_FORMAT = {
+  format: 'quorate-trial-restore/1',
+  schema: v.strictObject({ ...renewableEntries, manifest: statementHashSchema, custodians: v.array(plainText(160)) }),
+} as const;
+export type TrialRestoreReport = v.InferOutput<typeof TRIAL_RESTORE_STATEMENT_FORMAT.schema>;
 
 /**
  * States that the node cannot read its share of this epoch, or can again after a restore. The highest `sequence` wins.
@@ -120,6 +160,8 @@ export const SHARE_STATUS_STATEMENT_FORMATS = {
   'retired': OLD_SHARES_RETIRED_STATEMENT_FORMAT,
   'confirmed': NEW_SHARES_WORK_STATEMENT_FORMAT,
   'backed-up': SHARE_BACKED_UP_STATEMENT_FORMAT,
+  'read-back': BACKUP_READ_BACK_STATEMENT_FORMAT,
+  'trial-restore': TRIAL_RESTORE_STATEMENT_FORMAT,
   'readable': SHARE_IS_READABLE_STATEMENT_FORMAT,
 };
 export type ShareStatusStatementType = keyof typeof SHARE_STATUS_STATEMENT_FORMATS;
@@ -140,6 +182,8 @@ export interface Wallet {
   readonly formerKeys?: readonly FormerSigningKey[];
   /** The nodes that must have a backup, each with the hash of its custodians if this machine knows them. */
   readonly backups?: ReadonlyMap<string, string | undefined>;
+  /** The hashes of the backup copies that quorate.yaml lists, by node, if this machine has that file. */
+  readonly listedCopies?: ReadonlyMap<string, readonly string[]>;
   /** The key that owns the funds, in hexadecimal, if it is pinned. */
   readonly publicKey?: string;
   readonly verifier?: { readonly program: string; readonly readsShare: boolean };
@@ -173,7 +217,11 @@ export interface ShareEpochState {
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
   readonly confirmed: ReadonlyMap<string, ShareValidityEvidence>;
-  readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
+  readonly backups: ReadonlyMap<string, readonly UndatedBackupReport[]>;
+  /** Each node's latest dated backup report. */
+  readonly readBacks: ReadonlyMap<string, DatedBackupReport>;
+  /** The latest trial restore of each of a node's backups. */
+  readonly trials: ReadonlyMap<string, readonly TrialRestoreReport[]>;
   /** Each node's latest report on whether it can read its share. Most nodes never publish one. */
   readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
   /**
@@ -222,7 +270,7 @@ const walletStateCache = new WeakMap<
 function evaluateStatements(wallet: Wallet, statements: readonly PublishedShareStatusStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
-  for (const statement of statements) {
+  for (const statement of omitSupersededStatements(wallet, statements)) {
     if (!addVerifiedStatement(wallet, statement, epochs)) rejected += 1;
   }
   for (const draft of epochs.values()) finaliseEpoch(wallet, draft);
@@ -231,6 +279,64 @@ function evaluateStatements(wallet: Wallet, statements: readonly PublishedShareS
     ...[...epochs.values()].filter((statement) => statement.commit !== undefined).map((e) => e.epoch),
   );
   return { epochs, committed, rejected };
+}
+
+export function isRenewableKind(kind: ShareStatusStatementType): kind is 'read-back' | 'trial-restore' {
+  return kind === 'read-back' || kind === 'trial-restore';
+}
+
+/** Omits the backup reports and trial restores that their node has since renewed. Keeps unverified statements. */
+export function omitSupersededStatements(
+  wallet: Wallet,
+  statements: readonly PublishedShareStatusStatement[],
+): readonly PublishedShareStatusStatement[] {
+  const latest = new Map<string, RenewableStatement>();
+  const superseded = new Set<PublishedShareStatusStatement>();
+  for (const statement of statements) {
+    const candidate = readRenewableStatement(wallet, statement);
+    if (candidate === undefined) continue;
+    const other = latest.get(candidate.subject);
+    if (other?.statement === statement) continue;
+    const [winner, loser] =
+      other === undefined || isLaterStatement(candidate, other) ? [candidate, other] : [other, candidate];
+    latest.set(candidate.subject, winner);
+    if (loser !== undefined) superseded.add(loser.statement);
+  }
+  return statements.filter((one) => !superseded.has(one));
+}
+
+interface RenewableStatement {
+  readonly statement: PublishedShareStatusStatement;
+  /** Equal for the statements of which only the latest counts. */
+  readonly subject: string;
+  readonly sequence: number;
+  readonly hasCurrentKey: boolean;
+}
+
+function readRenewableStatement(
+  wallet: Wallet,
+  statement: PublishedShareStatusStatement,
+): RenewableStatement | undefined {
+  const { kind, node } = statement;
+  if (!isRenewableKind(kind)) return undefined;
+  if (verifyStatementAndGetShareEpoch(wallet, statement) === undefined) return undefined;
+  const statementFormat = SHARE_STATUS_STATEMENT_FORMATS[kind];
+  const { epoch, commit, manifest, sequence } = parseSignedNodeStatement<typeof statementFormat.schema>(
+    statementFormat,
+    statement,
+  );
+  return {
+    statement,
+    subject: [kind, node, epoch, commit, kind === 'trial-restore' ? manifest : ''].join(' '),
+    sequence,
+    hasCurrentKey: isStatementSignedWithKey(statementFormat.format, statement, wallet.nodes.get(node)),
+  };
+}
+
+/** A replaced key may be stolen, so it never outranks the current one. Equal sequences are ordered by time. */
+function isLaterStatement(a: RenewableStatement, b: RenewableStatement): boolean {
+  if (a.hasCurrentKey !== b.hasCurrentKey) return a.hasCurrentKey;
+  return a.sequence === b.sequence ? a.statement.text > b.statement.text : a.sequence > b.sequence;
 }
 
 /** Reports whether every node has acknowledged the commit record. */
@@ -337,7 +443,9 @@ interface Draft extends ShareEpochState {
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
   readonly confirmed: Map<string, ShareValidityEvidence>;
-  readonly backups: Map<string, BackupReport[]>;
+  readonly backups: Map<string, UndatedBackupReport[]>;
+  readonly readBacks: Map<string, DatedBackupReport>;
+  readonly trials: Map<string, TrialRestoreReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
   readonly record: PublishedShareStatusStatement[];
   /** Statements that count only if they refer to the epoch's commit record. */
@@ -361,6 +469,8 @@ function newDraft(epoch: number): Draft {
     stagings: new Map(),
     confirmed: new Map(),
     backups: new Map(),
+    readBacks: new Map(),
+    trials: new Map(),
     readable: new Map(),
     record: [],
     pending: [],
@@ -440,6 +550,17 @@ function applyStatement(statement: PublishedShareStatusStatement, draft: Draft):
     case 'backed-up': {
       const report = parseSignedNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, statement);
       const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
+      draft.pending.push({ commit: report.commit, apply });
+      return;
+    }
+    case 'read-back': {
+      const report = parseSignedNodeStatement(BACKUP_READ_BACK_STATEMENT_FORMAT, statement);
+      draft.pending.push({ commit: report.commit, apply: () => draft.readBacks.set(node, report) });
+      return;
+    }
+    case 'trial-restore': {
+      const report = parseSignedNodeStatement(TRIAL_RESTORE_STATEMENT_FORMAT, statement);
+      const apply = (): unknown => draft.trials.set(node, [...(draft.trials.get(node) ?? []), report]);
       draft.pending.push({ commit: report.commit, apply });
       return;
     }

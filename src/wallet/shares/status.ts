@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
+import { getLatestBackup, hasUnreadableBackup } from './backup-reports.ts';
 import {
   canConfirmRefreshAutomatically,
   listNodesKeepingPreviousShare,
@@ -107,7 +108,7 @@ export function computeWalletStatus(
       staged: listEpochsWhere((one) => one.staged.has(node)),
       signed: listEpochsWhere((one) => one.votes.has(node)),
       acknowledged: listEpochsWhere((one) => one.acknowledged.has(node) && !isShareLost(one, node)),
-      backedUp: listEpochsWhere((one) => one.backups.has(node)),
+      backedUp: listEpochsWhere((one) => one.backups.has(node) && !hasUnreadableBackup(one, node)),
       confirmed: listEpochsWhere((one) => one.confirmed.has(node)),
       retired: listEpochsWhere((one) => one.retired.has(node)),
       abandoned: listEpochsWhere((one) => one.abandoned.has(node)),
@@ -167,7 +168,9 @@ export function listWalletStatusWarnings(wallet: Wallet, walletState: WalletStat
   const { epoch } = current;
   const kept = findKeptEpochRange(wallet, walletState);
   const lost = listNodesWithLostShare(wallet, current);
-  const nodesWithoutBackup = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
+  const nodesWithoutBackup = [...(wallet.backups?.keys() ?? [])]
+    .filter((node) => !lost.includes(node) && getLatestBackup(wallet, current, node) === undefined)
+    .sort();
   const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
     if (evidence.type !== 'decision') return [];
     const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without a test signature, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
@@ -179,14 +182,23 @@ export function listWalletStatusWarnings(wallet: Wallet, walletState: WalletStat
       return { code: 'share-lost', severity: 'wrong', text };
     }),
     ...nodesWithoutBackup.map((node): WalletStatusWarning => {
-      const custodianNote = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
-      const text = `${node} has no backup of epoch ${epoch}${custodianNote}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
+      const text = `${node} ${describeMissingBackup(wallet, current, node)}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
     }),
     ...(kept === undefined ? [] : [buildOldSharesWarning(wallet, walletState, current, kept)]),
     ...decisions,
     ...listSplitRefreshWarnings(wallet, walletState),
   ];
+}
+
+function describeMissingBackup(wallet: Wallet, current: ShareEpochState, node: string): string {
+  const backup = `backup of epoch ${current.epoch}`;
+  if (hasUnreadableBackup(current, node)) return `could not read any copy of its ${backup}`;
+  if (!current.backups.has(node)) return `has no ${backup}`;
+  const custodians = wallet.backups?.get(node);
+  return custodians === undefined || current.readBacks.get(node)?.custodians === custodians
+    ? `has no ${backup} in the folders that quorate.yaml lists`
+    : `has no ${backup} for the custodians in quorate.yaml`;
 }
 
 /** Warns if every node has staged a share but no epoch has all of them: the nodes would wait for each other forever. */

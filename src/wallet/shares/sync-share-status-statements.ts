@@ -2,6 +2,7 @@ import {
   verifyStatementAndGetShareEpoch,
   type PublishedShareStatusStatement,
   computeWalletState,
+  isRenewableKind,
   type Wallet,
 } from './share-version-state.ts';
 import { mergeShareStatusStatements, countMissingShareStatusStatements } from './merge-share-status-statements.ts';
@@ -62,12 +63,17 @@ export async function collectShareStatusStatements(
 /**
  * Returns the statements to copy into a node's KV store. Excludes the node's own acknowledgements: the node republishes
  * them after reading its share, and until then their absence reveals a rolled-back store.
+ *
+ * Versions up to d52d2e56 report renewable statements as forgeries, so a node gets them only after it has signed one.
  */
 export function selectShareStatusStatementsToCopy(
   node: string,
   statements: readonly PublishedShareStatusStatement[],
 ): readonly PublishedShareStatusStatement[] {
-  return statements.filter((one) => one.node !== node || one.kind !== 'acknowledged');
+  const knowsRenewableKinds = statements.some((one) => one.node === node && isRenewableKind(one.kind));
+  return statements.filter((one) =>
+    isRenewableKind(one.kind) ? knowsRenewableKinds : one.node !== node || one.kind !== 'acknowledged',
+  );
 }
 
 /** Problems that are visible in individual KV stores, but not in their merged statements. */

@@ -1,6 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { type EvidencePolicy, explainStaleEvidence } from '../../core/evidence.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { listCurrentBackups, listNodesWithoutBackup } from './share-retirement-checks.ts';
+import { getLatestBackup } from './backup-reports.ts';
 import { sha256OfText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   NEW_SHARES_COMMIT_STATEMENT_FORMAT,
@@ -50,6 +51,7 @@ export async function verifyWallet(
   wallet: Wallet,
   stores: readonly MpcNodeKvStoreContents[],
   checkCommitment: CommitmentChecker,
+  policy: EvidencePolicy,
 ): Promise<readonly WalletFinding[]> {
   const findings: WalletFinding[] = [];
   const lists = new Map<string, readonly PublishedShareStatusStatement[]>();
@@ -90,7 +92,7 @@ export async function verifyWallet(
     findings.push(walletFinding('public-key', 'error', message));
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
-  findings.push(...backupFindings(wallet, walletState));
+  findings.push(...backupFindings(wallet, walletState, policy));
   // Report a rollback only for stores whose envelopes could not be read: the others were checked directly above.
   // Statements from unknown signers were also reported above.
   const rolledBack = findKvStoreAnomalies(wallet, { statements: merged, lists }).rolledBack.filter((name) =>
@@ -280,17 +282,22 @@ function envelopeFindings(
 }
 
 /** Returns the findings for reported backups. Missing backups are covered by the status warnings. */
-function backupFindings(wallet: Wallet, walletState: WalletState): WalletFinding[] {
+function backupFindings(wallet: Wallet, walletState: WalletState, policy: EvidencePolicy): WalletFinding[] {
   const current = walletState.epochs.get(walletState.committed);
   if (current === undefined) return [];
-  const nodesWithoutBackup = listNodesWithoutBackup(wallet, current);
-  return [...(wallet.backups?.keys() ?? [])]
-    .filter((node) => !nodesWithoutBackup.includes(node))
-    .map((node) => {
-      const copies = Math.max(...listCurrentBackups(wallet, current, node).map((one) => one.copies.length));
-      const message = `this node reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
-      return walletFinding('backup', 'ok', message, { node, epoch: current.epoch });
-    });
+  return [...(wallet.backups?.keys() ?? [])].flatMap((node): WalletFinding[] => {
+    const backup = getLatestBackup(wallet, current, node);
+    if (backup === undefined) return [];
+    const { time, copies } = backup;
+    const scope = { node, epoch: current.epoch };
+    const staleness = explainStaleEvidence({ kind: 'backup', time }, policy);
+    if (staleness !== undefined) {
+      const fix = `On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
+      return [{ ...walletFinding('backup', 'note', `this node's backup report ${staleness}`, scope), fix }];
+    }
+    const message = `this node reports ${formatCount(copies.length, 'verified copy', 'verified copies')} of its backup, read back on ${time?.slice(0, 10)}`;
+    return [walletFinding('backup', 'ok', message, scope)];
+  });
 }
 
 function runCheck<T>(

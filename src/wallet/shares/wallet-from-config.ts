@@ -1,5 +1,6 @@
 import type { WalletConfig } from '../../config/config.ts';
 import { type WalletBackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
+import type { StorageLocation } from '../../config/storage-location.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { sha256OfText } from './envelope.ts';
 import type { Wallet } from './share-version-state.ts';
@@ -20,8 +21,14 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
     backups: new Map(
       nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodianList(backup)]])),
     ),
+    listedCopies: new Map(nodes.map(([node, { backup }]) => [node, backup?.copies.map(hashListedBackupCopy) ?? []])),
     ...omitUndefined({ publicKey: config['public-key'], verifier }),
   };
+}
+
+/** Returns the hash by which statements refer to an entry of `copies`, as it is written in quorate.yaml. */
+export function hashListedBackupCopy({ folder, region }: StorageLocation): string {
+  return sha256OfText(JSON.stringify([folder, region ?? null]));
 }
 
 /** Returns the hash by which statements refer to a backup's threshold and custodians. */

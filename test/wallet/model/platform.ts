@@ -294,9 +294,11 @@ export class Platform {
       wallet: this.wallet.name,
       epoch,
       commit: sha256OfText(commit),
+      time: '2027-01-12T09:00:00.000Z',
       manifest: HASH,
       custodians: HASH,
       copies,
+      drills: [],
     };
   }
 }

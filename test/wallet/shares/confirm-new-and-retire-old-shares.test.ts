@@ -3,6 +3,7 @@ import { bytesToHex, hexToBytes } from '@noble/curves/utils.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
+import { publishBackupReport } from '../../../src/wallet/shares/backup-reports.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { sha256OfText } from '../../../src/wallet/shares/envelope.ts';
 import {
@@ -12,10 +13,7 @@ import {
 } from '../../../src/wallet/shares/share-version-state.ts';
 import { republishShareCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import {
-  confirmNewSharesWork,
-  publishBackupReport,
-} from '../../../src/wallet/shares/confirm-new-and-retire-old-shares.ts';
+import { confirmNewSharesWork } from '../../../src/wallet/shares/confirm-new-and-retire-old-shares.ts';
 import { prepareShareRevert } from '../../../src/wallet/shares/stage-new-share.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import { copyOf, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
@@ -169,14 +167,17 @@ describe('retirement', () => {
       commit: sha256OfText(commit),
       manifest: HASH,
       copies: [{ offDisk: true }],
+      // Retirement does not depend on a report's age.
+      time: '2020-01-12T09:00:00.000Z',
+      drills: [],
     };
-    await publishBackupReport(south.over(), { ...report, custodians: '1'.repeat(64) });
+    await publishBackupReport(wallet, south.over(), { ...report, custodians: '1'.repeat(64) });
     await settle();
     expect(held()).toEqual([
       [1, 2],
       [1, 2],
     ]);
-    await publishBackupReport(south.over(), { ...report, custodians: HASH });
+    await publishBackupReport(wallet, south.over(), { ...report, custodians: HASH });
     await settle();
     expect(held()).toEqual([[2], [2]]);
   });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { getEvidencePolicy } from '../../../src/config/readiness.ts';
 import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import {
@@ -43,10 +44,15 @@ function setUp(crash?: () => boolean) {
   };
   const wrong = async (): Promise<string[]> => {
     const stores = all.map((node) => ({ node: node.over().name, ...node.disk }));
-    const findings = await verifyWallet(wallet, stores, async ([first]) => {
-      if (first !== undefined) await verifyPublicCommitment(first);
-      return { by: 'nobody' };
-    });
+    const findings = await verifyWallet(
+      wallet,
+      stores,
+      async ([first]) => {
+        if (first !== undefined) await verifyPublicCommitment(first);
+        return { by: 'nobody' };
+      },
+      getEvidencePolicy(undefined),
+    );
     return findings
       .filter(({ severity }) => severity === 'error')
       .map(({ node, epoch }) => `${node ?? ''} ${String(epoch)}`);

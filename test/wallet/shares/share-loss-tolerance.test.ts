@@ -1,33 +1,62 @@
 import { describe, expect, it } from 'vitest';
+import { getEvidencePolicy } from '../../../src/config/readiness.ts';
+import type { Config } from '../../../src/config/config.ts';
+import { listMpcNodeLocations } from '../../../src/wallet/shares/node-locations.ts';
 import {
-  type BackupReport,
+  type DatedBackupReport,
+  type UndatedBackupReport,
   createEmptyShareEpochState,
   type Wallet,
 } from '../../../src/wallet/shares/share-version-state.ts';
-import { assessLossTolerance, getNoRedundancyWarning } from '../../../src/wallet/shares/share-loss-tolerance.ts';
+import {
+  assessLossTolerance,
+  type LossToleranceOptions,
+  getNoRedundancyWarning,
+} from '../../../src/wallet/shares/share-loss-tolerance.ts';
 
 interface Described {
   readonly cluster?: string;
   readonly region?: string;
   readonly inHsm?: boolean;
   readonly isLost?: boolean;
-  readonly copies?: BackupReport['copies'];
+  readonly clusterRegions?: readonly string[];
+  readonly copies?: UndatedBackupReport['copies'];
+  /** The time of the read-back; null for a node that has published only an undated report. */
+  readonly time?: string | null;
 }
 
-/** @returns the verdicts for disk, HSM, cluster and region, for a threshold of 2. */
-function assess(described: Readonly<Record<string, Described>>): string {
+const YESTERDAY = '2027-03-01T02:00:00.000Z';
+const policy = getEvidencePolicy(undefined, new Date('2027-03-02T09:00:00Z'));
+
+/** @returns the answers for disk, HSM, cluster and region, for a threshold of 2. */
+function answer(described: Readonly<Record<string, Described>>, options: Partial<LossToleranceOptions> = {}) {
   const nodes = Object.entries(described);
   const keys = new Map(nodes.map(([name, { inHsm = false }]) => [name, inHsm ? 'p256:' : 'ed25519:']));
   const epoch = {
     ...createEmptyShareEpochState(1),
     backups: new Map(
-      nodes.map(([name, { copies }]) => [name, copies === undefined ? [] : [{ copies } as BackupReport]]),
+      nodes.map(([name, { copies }]) => [name, copies === undefined ? [] : [{ copies } as UndatedBackupReport]]),
+    ),
+    readBacks: new Map(
+      nodes.flatMap(([name, { copies, time = YESTERDAY }]) =>
+        copies === undefined || time === null ? [] : [[name, { copies, time } as DatedBackupReport]],
+      ),
     ),
     readable: new Map(nodes.map(([name, { isLost = false }]) => [name, { sequence: 1, readable: !isLost }])),
   };
-  const sites = nodes.map(([node, { cluster = node, region = cluster }]) => ({ node, cluster, region }));
-  const survival = assessLossTolerance({ name: 'treasury', threshold: 2, nodes: keys }, epoch, sites);
-  return survival.map(({ survives }) => (survives === 'not applicable' ? '-' : survives)).join(' ');
+  const sites = nodes.map(([node, { cluster = node, region = cluster, clusterRegions = [region] }]) => ({
+    node,
+    cluster,
+    region,
+    clusterRegions,
+  }));
+  return assessLossTolerance({ name: 'treasury', threshold: 2, nodes: keys }, epoch, sites, { policy, ...options });
+}
+
+function assess(...args: Parameters<typeof answer>): string {
+  return answer(...args)
+    .map(({ survives }) => (survives === 'not applicable' ? '-' : survives))
+    .join(' ');
 }
 
 const abroad = [{ offDisk: true, region: 'ch' }];
@@ -61,9 +90,84 @@ describe('the losses that a wallet survives', () => {
       { east: { cluster: 'eu' }, north: { cluster: 'eu' }, south: {} },
       'yes - no no',
     ],
+    [
+      "a backup in the region of its node's cluster",
+      { north: { clusterRegions: ['CH'], copies: abroad }, south: { copies: abroad } },
+      'yes - yes no',
+    ],
+    [
+      "a spare node whose cluster is in another node's region",
+      { east: { clusterRegions: ['north'] }, north: {}, south: {} },
+      'yes - yes no',
+    ],
+    ['a report that no copy was readable', { north: { copies: [] }, south: { copies: abroad } }, 'no - no no'],
+    ['a spare node and old reports', { east: {}, north: { copies: abroad, time: null }, south: {} }, 'yes - yes yes'],
   ])('with %s', (_, nodes, expected) => {
     expect(assess(nodes)).toBe(expected);
   });
+
+  it.each([
+    [null, 'has no date'],
+    ['2027-01-12T09:00:00.000Z', 'is older than 35 days'],
+    ['2028-01-12T09:00:00.000Z', 'is dated in the future'],
+  ])('are unknown with a report from %s', (time, reason) => {
+    expect(answer({ north: { copies: abroad }, south: { copies: abroad, time } })[0]).toEqual({
+      loss: 'disk',
+      survives: 'unknown',
+      reason: `the backup report of south ${reason}`,
+      restoredNodes: ['south'],
+      next: 'quorate shares backup treasury --node south',
+    });
+  });
+
+  it('name every backup that a yes relies on, and the oldest read-back', () => {
+    const time = '2027-02-20T02:00:00.000Z';
+    const [disk] = answer({ north: { copies: abroad }, south: { copies: abroad, time } });
+    expect(disk).toMatchObject({ survives: 'yes', restoredNodes: ['north', 'south'], readBack: time });
+    expect(answer({ east: {}, north: { copies: abroad }, south: {} })[0]?.restoredNodes).toEqual([]);
+  });
+
+  it('are unknown if the custodians may be unable to restore', () => {
+    const [disk] = answer(
+      { north: { copies: abroad }, south: { copies: abroad } },
+      { canRestore: (node) => node !== 'north' },
+    );
+    expect(disk).toMatchObject({ survives: 'unknown', restoredNodes: ['north'] });
+    expect(disk?.next).toContain('--trial');
+  });
+
+  it('do not rely on a node whose KV store was not read', () => {
+    const options = { unreadNodes: ['east'] };
+    expect(assess({ east: {}, north: {}, south: {} }, options)).toBe('unknown - unknown unknown');
+    expect(assess({ east: {}, north: { copies: abroad }, south: { copies: abroad } }, options)).toBe('yes - yes yes');
+  });
+});
+
+it("a node's region defaults to its cluster's, and a cluster stops in each region that its majority needs", () => {
+  const peers = (name: string, ...regions: (string | undefined)[]) =>
+    regions.map((region, index) => ({ address: `https://${name}-${index}`, region }));
+  const clusters = {
+    a: { peers: peers('a', undefined) },
+    b: { peers: peers('b', undefined), region: 'paris' },
+    c: { peers: peers('c', 'oslo', 'oslo', undefined), region: 'paris' },
+    d: { peers: peers('d', 'oslo', 'rome', 'bern') },
+  };
+  const nodes = {
+    n1: { cluster: 'a' },
+    n2: { cluster: 'b' },
+    n3: { cluster: 'c', region: 'rome' },
+    n4: { cluster: 'd' },
+  };
+  const locations = listMpcNodeLocations(
+    { clusters, wallets: { treasury: { nodes } } } as unknown as Config,
+    'treasury',
+  );
+  expect(locations.map(({ region, clusterRegions }) => [region, clusterRegions])).toEqual([
+    ['a', ['a']],
+    ['paris', ['paris']],
+    ['rome', ['oslo']],
+    ['d', []],
+  ]);
 });
 
 it('a wallet is warned about until it has a spare node, or a backup of every node', () => {

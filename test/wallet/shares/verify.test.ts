@@ -1,5 +1,6 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
+import { getEvidencePolicy } from '../../../src/config/readiness.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
@@ -35,7 +36,8 @@ function setUp() {
   };
   const stores = (): MpcNodeKvStoreContents[] =>
     all.map(({ disk, over }) => ({ node: over().name, statements: disk.statements, envelopes: disk.envelopes }));
-  const verify = (seen: readonly MpcNodeKvStoreContents[] = stores()) => verifyWallet(wallet, seen, check);
+  const verify = (seen: readonly MpcNodeKvStoreContents[] = stores()) =>
+    verifyWallet(wallet, seen, check, getEvidencePolicy(undefined));
   return { ...world, stageAll, stores, verify };
 }
 
@@ -123,7 +125,12 @@ describe('verifying a wallet', () => {
   it('names both thresholds if the threshold was changed after staging', async () => {
     const { wallet, stageAll, stores } = setUp();
     await stageAll(1);
-    const findings = await verifyWallet({ ...wallet, threshold: 1 }, stores(), () => Promise.resolve({ by: 'nobody' }));
+    const findings = await verifyWallet(
+      { ...wallet, threshold: 1 },
+      stores(),
+      () => Promise.resolve({ by: 'nobody' }),
+      getEvidencePolicy(undefined),
+    );
     expect(wrong(findings)).toEqual([
       "commit-record -: treasury, epoch 1: north stored a share with threshold 2, but the wallet's threshold is 1",
     ]);

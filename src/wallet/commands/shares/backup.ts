@@ -5,7 +5,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { ensureBackupCopies } from '../../backup/backup-copies.ts';
 import { readCommittedShareEpoch } from '../../shares/node-state.ts';
-import { publishBackupReport } from '../../shares/confirm-new-and-retire-old-shares.ts';
+import { publishBackupReport } from '../../shares/backup-reports.ts';
 import {
   loadBackupPlan,
   nodeCommandOptions,
@@ -24,7 +24,8 @@ export const command = defineCommand({
     to: {
       value: 'DIR',
       repeat: true,
-      description: 'existing folder for a backup copy, in addition to those in quorate.yaml',
+      description:
+        'existing folder for a backup copy, in addition to those in quorate.yaml; the copy counts until the node next reads its backup back',
     },
     region: { value: 'NAME', description: 'region where the --to folders are located' },
   },
@@ -52,7 +53,7 @@ export const command = defineCommand({
       values,
       extraCopies,
     );
-    if (plan.config.copies.length === 0) {
+    if (plan.folders.length === 0) {
       throw new QuorateError('usage', 'no backup folder is configured', {
         hint: 'Specify --to DIR, or list folders under "copies:" in the node\'s backup settings.',
       });
@@ -65,7 +66,7 @@ export const command = defineCommand({
         (await readCommittedShareEpoch(loadedWallet.wallet, node)).current,
         plan,
       );
-      await publishBackupReport(node, result.report);
+      await publishBackupReport(loadedWallet.wallet, node, result.report);
       return result;
     });
     const { threshold, custodians } = plan.config;
@@ -75,6 +76,12 @@ export const command = defineCommand({
       ...copies.map(({ folder, written }) => `  ${written ? 'written' : 'present'}  ${folder}`),
     ]);
     warnIfBackupOnSameDisk(context, copies);
+    const listedCount = report.copies.filter(({ listed }) => listed !== undefined).length;
+    if (listedCount > 0 && listedCount < copies.length) {
+      context.output.say(
+        'A --to copy counts in quorate shares status only until the next shares backup or shares refresh on this node. To keep it counted, add it to "copies:" in quorate.yaml.',
+      );
+    }
     return undefined;
   },
 });

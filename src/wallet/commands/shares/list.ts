@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
+import type { SameClusterNodeGroups } from '../../shares/node-locations.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
 import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
 import {
@@ -14,12 +15,7 @@ import {
   connectToNodeKvStores,
   createOperatorSessionCache,
 } from '../../cli/operator-vault-sessions.ts';
-import {
-  loadConfiguredWallet,
-  type SameClusterNodeGroups,
-  formatSharedClusterWarnings,
-  walletOptions,
-} from '../../cli/load-wallet.ts';
+import { loadConfiguredWallet, formatSharedClusterWarnings, walletOptions } from '../../cli/load-wallet.ts';
 
 /** Limits concurrent reads, to avoid overloading a server. */
 const MAX_CONCURRENT_WALLETS = 16;

@@ -16,7 +16,7 @@ import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { WalletWithConfig } from '../../cli/load-wallet.ts';
 import { listNodesKeepingPreviousShare } from '../../shares/share-retirement-checks.ts';
-import { publishBackupReport } from '../../shares/confirm-new-and-retire-old-shares.ts';
+import { publishBackupReport } from '../../shares/backup-reports.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;
 const MAX_POLL_INTERVAL_MS = 2000;
@@ -84,7 +84,7 @@ async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
     const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
     if (current !== undefined && !isShareLost(current, node.name))
-      await publishBackupReport(node, await backUp(current));
+      await publishBackupReport(wallet, node, await backUp(current));
   });
 }
 

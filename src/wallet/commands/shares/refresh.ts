@@ -121,7 +121,7 @@ async function copyStatements(
     const isDone = status.settled && status.committed >= targetEpoch;
     if (isDone || Date.now() >= deadline) {
       const copied = { ...collected, lacks: new Map([...collected.lacks].map(([node]) => [node, 0])) };
-      reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
+      await reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
       if (status.committed < targetEpoch)
         context.output.warn('the MPC nodes did not all approve new key shares before --wait expired');
       if (collected.storeErrors.size > 0) return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);

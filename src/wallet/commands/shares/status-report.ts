@@ -1,5 +1,8 @@
 import type { CommandContext } from '../../../cli/command-context.ts';
+import { getEvidencePolicy } from '../../../config/readiness.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
+import { getLatestBackup } from '../../shares/backup-reports.ts';
+import { listMpcNodeLocations, type SameClusterNodeGroups } from '../../shares/node-locations.ts';
 import { computeWalletState } from '../../shares/share-version-state.ts';
 import {
   type CollectedShareStatusStatements,
@@ -16,36 +19,29 @@ import {
   getNoRedundancyWarning,
   type WalletLossTolerance,
 } from '../../shares/share-loss-tolerance.ts';
-import {
-  type ConfiguredWallet,
-  type WalletWithConfig,
-  type SameClusterNodeGroups,
-  formatSharedClusterWarnings,
-} from '../../cli/load-wallet.ts';
+import { type ConfiguredWallet, type WalletWithConfig, formatSharedClusterWarnings } from '../../cli/load-wallet.ts';
 
 /** Prints a wallet's status as the command's result. @param extraFields more keys for the JSON. */
-export function reportWalletStatus(
+export async function reportWalletStatus(
   context: CommandContext,
   loadedWallet: ConfiguredWallet,
   collected: CollectedShareStatusStatements,
   sharedClusters: SameClusterNodeGroups,
   extraFields: object = {},
-): void {
-  const { wallet, config } = loadedWallet;
+): Promise<void> {
+  const { wallet } = loadedWallet;
+  const config = await context.config();
   const { lacks, storeErrors } = collected;
   const walletState = computeWalletState(wallet, collected.statements);
   const anomalies = findKvStoreAnomalies(wallet, collected);
   const status = computeWalletStatus(wallet, walletState, anomalies);
-  const locations = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
-    // Two names in quorate.yaml can refer to the same cluster.
-    const [first = node] = sharedClusters.find((group) => group.includes(node)) ?? [];
-    const name = config.nodes[first]?.cluster ?? cluster;
-    return { node, cluster: name, region: region ?? name };
-  });
+  const locations = config === undefined ? [] : listMpcNodeLocations(config, wallet.name, sharedClusters);
   const current = markRolledBackSharesAsLost(walletState, anomalies).epochs.get(walletState.committed);
-  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations);
+  const options = { policy: getEvidencePolicy(config), unreadNodes: [...storeErrors.keys()] };
+  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations, options);
   const nodes = status.nodes.map((one) => ({
     ...one,
+    backup: current && getLatestBackup(wallet, current, one.node),
     ...(storeErrors.has(one.node) ? { fault: storeErrors.get(one.node) } : { lacks: lacks.get(one.node) }),
   }));
   context.output.result(
@@ -140,8 +136,14 @@ function survivalLines({ output: { paint } }: CommandContext, survival: readonly
   return [
     '',
     "According to the nodes' reports, the wallet survives the loss of:",
-    ...survival.flatMap(({ loss, survives, reason }) =>
-      wrapWithHangingIndent(`  ${LOSS_LABELS[loss].padEnd(15)}${verdictLabels[survives]}  `, reason),
+    ...survival.flatMap(({ loss, survives, reason, readBack }) =>
+      wrapWithHangingIndent(
+        `  ${LOSS_LABELS[loss].padEnd(15)}${verdictLabels[survives]}  `,
+        readBack === undefined ? reason : `${reason}, read back on ${readBack.slice(0, 10)}`,
+      ),
+    ),
+    ...[...new Set(survival.flatMap(({ next }) => next ?? []))].flatMap((next) =>
+      wrapWithHangingIndent('Next: ', next),
     ),
   ];
 }

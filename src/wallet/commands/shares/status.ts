@@ -39,7 +39,7 @@ export const command = defineCommand({
         );
       }
     }
-    reportWalletStatus(context, loadedWallet, collected, shared);
+    await reportWalletStatus(context, loadedWallet, collected, shared);
     return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);
   },
 });

@@ -77,13 +77,13 @@ async function checkBackups(
   const { wallet } = loadedWallet;
   if (wallet.backups?.has(name) !== true) return [];
   const plan = loadedWallet.config && (await loadBackupPlan(context, loadedWallet, name, values));
-  if (plan === undefined || plan.config.copies.length === 0) {
+  if (plan === undefined || plan.folders.length === 0) {
     const message =
       'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
     return listNodesWithoutBackup(wallet, current).includes(name) ? [] : [walletFinding('backup', 'note', message)];
   }
   const findings: WalletFinding[] = [];
-  for (const { folder } of plan.config.copies) {
+  for (const { folder } of plan.folders) {
     const offDisk = await isOnSeparateFileSystem(folder, plan.home);
     const backups = await findBackups(wallet, name, current, plan.config, folder);
     const validBackup = backups.find((one) => 'backup' in one);

@@ -1,9 +1,11 @@
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
+import { getEvidencePolicy } from '../../../config/readiness.ts';
 import { hasErrorFinding } from '../../../core/diagnostic-finding.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
+import type { SameClusterNodeGroups } from '../../shares/node-locations.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
 import type { MpcNodeKvStoreConnection } from '../../shares/sync-share-status-statements.ts';
 import { type CommitmentChecker, type MpcNodeKvStoreContents, verifyWallet } from '../../shares/verify.ts';
@@ -12,12 +14,7 @@ import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../c
 import { warnIfNoRedundancy } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyShareWithExternalProgram } from '../../cli/external-share-verifier.ts';
-import {
-  type WalletWithConfig,
-  loadConfiguredWallet,
-  type SameClusterNodeGroups,
-  formatSharedClusterWarnings,
-} from '../../cli/load-wallet.ts';
+import { type WalletWithConfig, loadConfiguredWallet, formatSharedClusterWarnings } from '../../cli/load-wallet.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 /**
@@ -49,6 +46,7 @@ export const command = defineCommand({
         loadedWallet.wallet,
         stores,
         createCommitmentChecker(context, loadedWallet.wallet),
+        getEvidencePolicy(await context.config()),
       );
       const exit = report(context, loadedWallet, findings, shared, stores);
       context.output.say(`No share was decrypted. On each MPC node, run: quorate shares verify ${name} --node NODE`);
@@ -63,6 +61,7 @@ export const command = defineCommand({
         known.wallet,
         stores,
         createCommitmentChecker(context, known.wallet, { isOptional: true }),
+        getEvidencePolicy(known.config && (await context.config())),
       )),
       ...(stores.some(({ statements }) => statements instanceof QuorateError)
         ? []
