@@ -25,7 +25,7 @@ import {
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
@@ -121,7 +121,7 @@ async function copyStatements(
     const isDone = status.settled && status.committed >= targetEpoch;
     if (isDone || Date.now() >= deadline) {
       const copied = { ...collected, lacks: new Map([...collected.lacks].map(([node]) => [node, 0])) };
-      reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
+      await reportWalletStatus(context, loadedWallet, copied, shared, { carried: collected.carried });
       if (status.committed < targetEpoch)
         context.output.warn('the MPC nodes did not all approve new key shares before --wait expired');
       if (collected.storeErrors.size > 0) return getExitStatusForKvStoreErrors([...collected.storeErrors.values()]);
