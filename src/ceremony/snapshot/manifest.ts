@@ -5,6 +5,7 @@ import type { SealStatus } from '../../vault/cluster/peer.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../../ceremony-protocol/roster/schema.ts';
 import { rosterMatchesSnapshot } from './find-custodian-roster.ts';
 import type { SnapshotMetadata } from './inspect.ts';
+import { type SnapshotRequirements, snapshotRequirementsSchema } from './requirements.ts';
 import type { CeremonyCluster } from '../../ceremony-protocol/cluster/cluster-access.ts';
 
 /** Appended to a snapshot's file name to form its manifest's name. */
@@ -38,6 +39,8 @@ const manifestSchema = v.object({
   'roster': v.optional(rosterSchema),
   /** The cluster's keys changed while the roster did not, so the roster may be from before a rotation. */
   'roster-in-doubt': v.optional(v.literal(true)),
+  /** The audit devices and external plugins that a restored server needs. */
+  'requires': v.optional(snapshotRequirementsSchema),
 });
 
 export type SnapshotManifest = v.InferOutput<typeof manifestSchema>;
@@ -47,12 +50,13 @@ interface Origin {
   /** The active node's seal status. */
   readonly seal: SealStatus;
   readonly roster: Roster | undefined;
+  readonly requires?: SnapshotRequirements;
 }
 
 /** Describes a snapshot that was just taken. A roster that contradicts the snapshot is left out. */
 export function createSnapshotManifest(
   metadata: SnapshotMetadata,
-  { cluster, seal, roster }: Origin,
+  { cluster, seal, roster, requires }: Origin,
 ): SnapshotManifest {
   const isSameCluster = [undefined, seal.clusterId ?? roster?.['cluster-id']].includes(roster?.['cluster-id']);
   return {
@@ -70,6 +74,7 @@ export function createSnapshotManifest(
     'key-id': metadata.keyId,
     'addresses': cluster.peers.map(({ address }) => address),
     'roster': roster !== undefined && isSameCluster && rosterMatchesSnapshot(roster, metadata) ? roster : undefined,
+    requires,
   };
 }
 

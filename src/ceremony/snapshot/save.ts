@@ -23,6 +23,7 @@ import {
   readSnapshotManifest,
   renderSnapshotManifest,
 } from './manifest.ts';
+import { fetchSnapshotRequirements } from './requirements.ts';
 
 const SNAPSHOT_SUFFIX = '.snap';
 const PARTIAL = /^\.quorate-[0-9a-f]{12}\.partial$/;
@@ -48,8 +49,8 @@ export async function saveSnapshot(source: Source, folder: string): Promise<Save
   await removeStalePartials(folder);
   const partial = join(folder, `.quorate-${randomBytes(6).toString('hex')}.partial`);
   const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && FAILOVER_ERROR_CODES.has(code);
-  const baseManifest = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
   try {
+    const baseManifest = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
     const [previous] = await listSaved(folder, baseManifest);
     const manifest: SnapshotManifest = isRosterInDoubt(baseManifest, previous?.manifest)
       ? { ...baseManifest, 'roster-in-doubt': true }
@@ -76,10 +77,12 @@ async function download(source: Source, path: string): Promise<SnapshotManifest>
       hint: "Back up the data with that storage backend's own tools.",
     });
   }
-  const { checked } = await withPeerSession(source, peer, (session) =>
-    downloadSnapshot(session, path, (chunks) => inspectSnapshot(chunks, path), signal),
-  );
-  return createSnapshotManifest(checked, { cluster, seal, roster });
+  return withPeerSession(source, peer, async (session) => {
+    const { checked } = await downloadSnapshot(session, path, (chunks) => inspectSnapshot(chunks, path), signal);
+    // Read after the download, so that a token with few uses spends them on the snapshot.
+    const requires = await fetchSnapshotRequirements(session, signal);
+    return createSnapshotManifest(checked, { cluster, seal, roster, requires });
+  });
 }
 
 function chooseName(folder: string, { cluster, taken }: SnapshotManifest): string {

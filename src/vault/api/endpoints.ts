@@ -78,6 +78,7 @@ export const ENDPOINTS_ADDED_TO_NODE_VAULT = {
   readMount: ['GET', '/sys/mounts/{{mount_point}}'],
   readVisibleMounts: ['GET', '/sys/internal/ui/mounts'],
   readMountOfPath: ['GET', '/sys/internal/ui/mounts/{{path}}'],
+  readPluginCatalog: ['GET', '/sys/plugins/catalog'],
   readPlugin: ['GET', '/sys/plugins/catalog/{{type}}/{{name}}'],
   readServerConfig: ['GET', '/sys/config/state/sanitized'],
   readKeyStatus: ['GET', '/sys/key-status'],

@@ -84,6 +84,7 @@ const REQUEST_LINES: Readonly<Record<EndpointName, string>> = {
   readMount: 'GET /v1/sys/mounts/team/a',
   readVisibleMounts: 'GET /v1/sys/internal/ui/mounts',
   readMountOfPath: 'GET /v1/sys/internal/ui/mounts/kv/app',
+  readPluginCatalog: 'GET /v1/sys/plugins/catalog',
   readPlugin: 'GET /v1/sys/plugins/catalog/database/a%3Fb',
   readServerConfig: 'GET /v1/sys/config/state/sanitized',
   readKeyStatus: 'GET /v1/sys/key-status',
