@@ -24,10 +24,11 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // Never `ceremony`: a reviewer of a custodian's machine must not have to read the administrator's side.
   'custodian': [...FOUNDATION, 'wallet', 'record', 'ceremony-protocol'],
   'ceremony': [...FOUNDATION, 'local-cluster', 'hsm', 'wallet', 'record', 'ceremony-protocol', 'custodian'],
+  'recovery-kit': [...FOUNDATION, 'wallet', 'record', 'ceremony-protocol', 'ceremony'],
   'deploy': [...FOUNDATION, 'edge', 'wallet'],
   'separation': [...FOUNDATION, 'local-cluster', 'ceremony-protocol'],
   'watch': [...FOUNDATION, 'access', 'wallet', 'record', 'ceremony-protocol'],
-  'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'record', 'ceremony-protocol', 'ceremony'],
+  'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'record', 'ceremony-protocol', 'ceremony', 'recovery-kit'],
 };
 /** The entry point and the command table, above all features. */
 const TOP = 'main';
