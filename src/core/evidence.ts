@@ -5,7 +5,7 @@
 
 const DAY_MS = 86_400_000;
 /** The clocks of two machines may differ. */
-const CLOCK_TOLERANCE_MS = DAY_MS;
+export const CLOCK_TOLERANCE_MS = DAY_MS;
 
 /** The default of `readiness.max-age-days` in quorate.yaml. */
 export const DEFAULT_MAX_AGE_DAYS = {

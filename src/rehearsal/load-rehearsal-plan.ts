@@ -35,7 +35,7 @@ export async function loadRehearsalPlan(scriptFile: CeremonyScriptFile | undefin
   const { namespace, ...script } = (await loadCeremonyScript(scriptFile.text, scriptFile.file)).script;
   if (script.ceremony === 'restore-share') {
     throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
-      hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores nothing, or try quorate rehearse --scenario wallet.',
+      hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores no share, or try quorate rehearse --scenario wallet.',
     });
   }
   if (script.ceremony !== 'init')

@@ -31,10 +31,5 @@ export const RESTORE_SHARE_FORMAT: ScriptFormat<RestoreMpcShareScript> = {
     ...(script.namespace === undefined
       ? []
       : ["namespace: not supported here; the MPC node's namespace is set in quorate.yaml"]),
-    ...(script.trial && script['go-back']
-      ? [
-          'the settings trial (only test the backup) and go-back (revert to an earlier key share version) cannot be combined',
-        ]
-      : []),
   ],
 };

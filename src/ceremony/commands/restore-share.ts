@@ -20,7 +20,9 @@ export const command = defineCommand({
   options: {
     ...nodeOptions,
     'backup': { value: 'DIR', description: 'backup folder to restore from' },
-    'trial': { description: 'decrypt and verify the backup, but store nothing' },
+    'trial': {
+      description: 'decrypt and verify the backup as a restore would, and report the result, but store no share',
+    },
     'go-back': {
       description: "restore an earlier key share version (epoch); all the wallet's MPC nodes must revert to it",
     },
@@ -42,7 +44,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
-      text: "a yearly restore test of an MPC node's backup; remote custodians use the folder handover, and nothing is stored",
+      text: "a yearly restore test of an MPC node's backup; remote custodians use the folder handover, and no share is stored",
     },
   ],
   async run(context, values, [wallet = '']) {

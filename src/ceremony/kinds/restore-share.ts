@@ -2,9 +2,11 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readBackupFile, readBackupManifest, BACKUP_SHARES_FILE } from '../../wallet/backup/manifest.ts';
+import { isForFormerCustodians } from '../../wallet/backup/outdated-backup.ts';
 import { decryptBackup } from '../../wallet/backup/passphrase-pieces.ts';
 import {
   checkBackupRestorable,
+  completeTrialRestore,
   restoreShare,
   type BackupRestoreState,
   stageShareFromBackup,
@@ -78,15 +80,23 @@ async function preflight(script: RestoreMpcShareScript, run: PreflightContext): 
           ),
         ]
       : []),
-    ...(script.trial
-      ? [preflightNotice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
-      : checkBackupEpoch(script, target)),
+    ...(script.trial ? listTrialNotices(target) : checkShareIsLost(script, target)),
+    ...(script.trial || !target.isPresent ? checkBackupEpoch(script, target) : []),
   ];
 }
 
-function checkBackupEpoch(
+function listTrialNotices({ wallet, signed }: RestoreTarget): PreflightFinding[] {
+  const formerCustodians =
+    'This backup was not created for the custodians in quorate.yaml, so the trial says nothing about their backup.';
+  return [
+    preflightNotice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.'),
+    ...(isForFormerCustodians(wallet, signed.manifest) ? [preflightNotice('custodians', formerCustodians)] : []),
+  ];
+}
+
+function checkShareIsLost(
   script: RestoreMpcShareScript,
-  { signed, committed, isInStore, isPresent }: RestoreTarget,
+  { signed, committed, isPresent }: RestoreTarget,
 ): PreflightFinding[] {
   const { epoch } = signed.manifest.header;
   if (isPresent && epoch < committed) {
@@ -102,9 +112,22 @@ function checkBackupEpoch(
       ),
     ];
   }
+  return [];
+}
+
+function checkBackupEpoch(
+  script: RestoreMpcShareScript,
+  { signed, committed, isInStore }: RestoreTarget,
+): PreflightFinding[] {
+  const { epoch } = signed.manifest.header;
   if (script['go-back']) {
     return epoch < committed
-      ? [passedCheck('epoch', `the MPC nodes revert from key share epoch ${committed} to the earlier epoch ${epoch}`)]
+      ? [
+          passedCheck(
+            'epoch',
+            `the MPC nodes ${script.trial ? 'can revert' : 'revert'} from key share epoch ${committed} to the earlier epoch ${epoch}`,
+          ),
+        ]
       : [
           failedCheck(
             'epoch',
@@ -156,6 +179,11 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
       try {
         await collectBackupPassphrasePieces(run, target, pieces);
         saltedShare = await decryptBackup(target.openpgp, target.signed.manifest, target.shares, [...pieces.values()]);
+        // The recorded check completes a trial, so everything that can fail comes first.
+        if (script.trial) {
+          const trial = { custodians: [...pieces.keys()], goesBack: script['go-back'] };
+          await completeTrialRestore(target.wallet, target.node, target.signed, saltedShare, trial);
+        }
         await recordBackupDecrypted(run, target, saltedShare);
         if (script.trial) return;
         const store = script['go-back'] ? stageShareFromBackup : restoreShare;

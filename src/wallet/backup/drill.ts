@@ -2,6 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { CLOCK_TOLERANCE_MS } from '../../core/evidence.ts';
 import { ignoreMissingFile, readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
@@ -12,8 +13,6 @@ import { normaliseTextFile, type BackupManifestCustodian, type SignedBackupManif
 
 const DRILL_SIGNATURE_NAMESPACE = 'quorate-backup-drill';
 const DRILLS_FOLDER = 'drills';
-/** The clocks of two machines may differ. */
-const CLOCK_TOLERANCE_MS = 24 * 60 * 60 * 1000;
 
 const drillSchema = v.strictObject({
   format: v.literal('quorate-backup-drill/1'),

@@ -1,7 +1,9 @@
+import { publishTrialRestore } from '../shares/backup-reports.ts';
 import { verifyShareCommitment } from '../shares/feldman-commitment.ts';
 import {
   assertShareMatchesHeaderHash,
   encryptSaltedShare,
+  sha256OfText,
   SHARE_ENVELOPE_FORMAT,
   stripShareSalt,
 } from '../shares/envelope.ts';
@@ -125,6 +127,42 @@ export function restoreShare(
     await saveCommittedShareEpoch(wallet, node, current);
     await reportShareLostOrRestored(wallet, node, current, true);
     await publishShareAcknowledgement(wallet, node, current);
+  });
+}
+
+/**
+ * Checks a decrypted share as a restore would, and publishes the trial if the backup is of the committed epoch.
+ * @throws QuorateError `epoch-conflict` when a later epoch is committed; `share-invalid`, `commitment-mismatch`; as
+ * `checkBackupRestorable`.
+ */
+export async function completeTrialRestore(
+  wallet: Wallet,
+  node: MpcNode,
+  signed: SignedBackupManifest,
+  salted: Uint8Array,
+  { custodians, goesBack }: { readonly custodians: readonly string[]; readonly goesBack: boolean },
+): Promise<void> {
+  const { header } = signed.manifest;
+  assertShareMatchesHeaderHash(salted, header);
+  await verifyShareCommitment(header, stripShareSalt(salted));
+  // The nodes may have committed another epoch while the custodians submitted their pieces.
+  const { committed, isInStore } = await checkBackupRestorable(wallet, node, signed);
+  if (committed > header.epoch) {
+    if (goesBack) return;
+    throw shareRefreshConflictError(
+      wallet,
+      header.epoch,
+      `the backup is not from the committed key share epoch (${committed})`,
+    );
+  }
+  if (!isInStore) return;
+  await publishTrialRestore(wallet, node, {
+    wallet: wallet.name,
+    epoch: header.epoch,
+    time: new Date().toISOString(),
+    commit: sha256OfText(verifyBackupManifest(wallet, signed).commit ?? ''),
+    manifest: signed.hash,
+    custodians: custodians.toSorted(),
   });
 }
 

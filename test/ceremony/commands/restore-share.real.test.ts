@@ -119,7 +119,7 @@ describe('shares restore', () => {
     expect(report).not.toMatch(/undefined|\[object /);
   });
 
-  it('stores nothing with --trial', async () => {
+  it('stores no share with --trial, and reports the trial', async () => {
     const { wallet, backup } = await loseShare();
     const readEnvelopes = async () => (await wallet.asRoot('north', 'GET', `mpc/data/${wallet.name}/envelopes`)).body;
     const { data } = (await readEnvelopes()) as { data: unknown };
@@ -127,6 +127,8 @@ describe('shares restore', () => {
     const opened = { event: 'check', code: 'backup-opened', ok: true };
     expect(await eventsOf(await findRecord(wallet))).toContainEqual(expect.objectContaining(opened));
     expect(await readEnvelopes()).toMatchObject({ data });
+    const trial = { time: expect.any(String) as unknown, custodians: ['Anna', 'Cora'] };
+    expect((await wallet.operator('status')).json).toMatchObject({ nodes: [{ backup: { trial } }, {}] });
     expect(await wallet.heldEpochs('north')).toEqual([]);
   });
 
@@ -135,6 +137,11 @@ describe('shares restore', () => {
     await wallet.commit();
     await wallet.confirm();
     expectFailedCheck(await restore(wallet, backup), '--go-back');
+    expectFailedCheck(await restore(wallet, backup, '--trial'), '--go-back');
+    const accepted = ['--accept', 'epoch', '--reason', 'a test', '--records', await temporaryFolder()];
+    expect((await restore(wallet, backup, '--trial', ...accepted)).code).toBe('epoch-conflict');
+    await succeed(restore(wallet, backup, '--trial', '--go-back'));
+    expect((await wallet.operator('status')).json).not.toHaveProperty('nodes.0.backup.trial');
     await succeed(restore(wallet, backup, '--go-back'));
     expect((await wallet.settle()).json).toMatchObject({ committed: 2, next: 3 });
     const south = await findBackup(storage, 'south', 1);
@@ -164,7 +171,8 @@ describe('shares restore', () => {
   it('needs the commit record in a new store, which an operator copies', async () => {
     const { wallet, backup, shares } = await createBackedUp();
     await wallet.loseStore('north');
-    expectFailedCheck(await restore(wallet, backup), `quorate shares refresh ${wallet.name}`);
+    for (const more of [[], ['--trial']])
+      expectFailedCheck(await restore(wallet, backup, ...more), `quorate shares refresh ${wallet.name}`);
     await wallet.operator('refresh');
     await succeed(restore(wallet, backup));
     expect((await wallet.bootShare('north')).share).toBe(shares.north);

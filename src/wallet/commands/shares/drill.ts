@@ -1,9 +1,12 @@
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { announceGpgPrompt, withSshPassphrasePrompts } from '../../../cli/terminal/passphrase-prompts.ts';
+import type { Config } from '../../../config/config.ts';
+import { getEvidencePolicy } from '../../../config/readiness.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
+import { isEvidenceCurrent } from '../../../core/evidence.ts';
+import { formatCount, formatRelativePath, formatTable, wrapLines } from '../../../core/text-layout.ts';
 import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';
 import {
   findCorruptBackupFiles,
@@ -13,10 +16,10 @@ import {
   type SignedBackupManifest,
   verifyBackupManifest,
 } from '../../backup/manifest.ts';
+import { findLaterBackedUpEpoch, isForFormerCustodians } from '../../backup/outdated-backup.ts';
 import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../backup/passphrase-pieces.ts';
+import type { Wallet } from '../../shares/share-version-state.ts';
 import { buildWalletFromConfig } from '../../shares/wallet-from-config.ts';
-
-const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 
 /** `quorate shares drill BACKUP`: tests that one custodian can decrypt their piece. The pieces are never combined. */
 export const command = defineCommand({
@@ -41,7 +44,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa',
-      text: 'exit 5 unless a threshold of custodians completed a drill within a year',
+      text: 'exit 5 if the backup is outdated, or too few custodians have a recent drill',
     },
   ],
   async run(context, values, [path = '']) {
@@ -49,9 +52,14 @@ export const command = defineCommand({
     const folder = resolve(context.cwd, path);
     const signed = await readBackupManifest(folder);
     const { wallet: name } = signed.manifest.header;
-    const config = (await context.config())?.wallets[name];
-    if (config !== undefined) verifyBackupManifest(buildWalletFromConfig(name, config), signed);
-    else if (values.as !== undefined) {
+    const config = await context.config();
+    const walletConfig = config?.wallets[name];
+    let outdated: string | undefined;
+    if (config !== undefined && walletConfig !== undefined) {
+      const wallet = buildWalletFromConfig(name, walletConfig);
+      verifyBackupManifest(wallet, signed);
+      outdated = await explainOutdatedBackup(config, wallet, folder, signed);
+    } else if (values.as !== undefined) {
       context.output.warn(
         `the backup manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`,
       );
@@ -64,11 +72,28 @@ export const command = defineCommand({
         },
       );
     }
-    return values.as === undefined
-      ? checkDrills(context, folder, signed)
-      : drill(context, folder, signed, values.as, values.key && resolve(context.cwd, values.key));
+    if (values.as === undefined) return checkDrills(context, folder, signed, outdated);
+    if (outdated !== undefined)
+      context.output.warn(`this backup is outdated, because ${outdated}. Ask for the current backup.`);
+    return drill(context, folder, signed, values.as, values.key && resolve(context.cwd, values.key));
   },
 });
+
+/** Returns the change that has outdated a backup, as far as this machine's files show. */
+async function explainOutdatedBackup(
+  config: Config,
+  wallet: Wallet,
+  folder: string,
+  { manifest }: SignedBackupManifest,
+): Promise<string | undefined> {
+  const { node, epoch } = manifest.header;
+  if (isForFormerCustodians(wallet, manifest))
+    return `quorate.yaml no longer lists its custodians and threshold for ${node}`;
+  const copies = config.wallets[wallet.name]?.nodes[node]?.backup?.copies ?? [];
+  const folders = [dirname(folder), ...copies.map((copy) => resolve(config.folder, copy.folder))];
+  const laterEpoch = await findLaterBackedUpEpoch(wallet, epoch, folders);
+  return laterEpoch === undefined ? undefined : `the nodes have since committed epoch ${laterEpoch}`;
+}
 
 async function drill(
   context: CommandContext,
@@ -118,29 +143,44 @@ async function drill(
   return undefined;
 }
 
-async function checkDrills(context: CommandContext, folder: string, signed: SignedBackupManifest): Promise<ExitStatus> {
+async function checkDrills(
+  context: CommandContext,
+  folder: string,
+  signed: SignedBackupManifest,
+  outdated: string | undefined,
+): Promise<ExitStatus> {
+  const policy = getEvidencePolicy(await context.config());
   const { last, invalid } = await readBackupDrills(folder, signed, (await context.programs()).sshKeygen);
   const { header, threshold } = signed.manifest;
   const custodians = signed.manifest.custodians.map(({ name, ssh }) => {
     const drilled = last.get(name);
-    const isCurrent = drilled !== undefined && Date.now() - Date.parse(drilled) <= MAX_DRILL_AGE_MS;
+    const isCurrent = isEvidenceCurrent({ kind: 'drill', time: drilled }, policy);
     return { name, drilled: drilled ?? null, current: isCurrent, canSign: ssh !== undefined };
   });
   const damaged = await findCorruptBackupFiles(folder, signed);
   const count = custodians.filter(({ current }) => current).length;
   const { wallet, node, epoch } = header;
-  context.output.result({ wallet, node, epoch, threshold, custodians, invalid, damaged }, () => [
-    ...formatTable(
-      custodians.map(({ name, drilled, canSign }) => [
-        name,
-        drilled?.slice(0, 10) ?? (canSign ? 'never' : 'has no SSH key'),
-      ]),
-      ['custodian', 'last drill'],
-    ),
-    ...invalid.map((file) => `not a validly signed drill record for this backup: ${JSON.stringify(file)}`),
-    ...damaged,
-    '',
-    `${count} of ${custodians.length} custodians completed a backup drill within a year; ${threshold} are required`,
-  ]);
-  return count >= threshold && invalid.length + damaged.length === 0 ? EXIT.done : EXIT.unverified;
+  context.output.result(
+    { wallet, node, epoch, threshold, custodians, invalid, damaged, outdated: outdated ?? null },
+    () => [
+      ...formatTable(
+        custodians.map(({ name, drilled, canSign }) => [
+          name,
+          drilled?.slice(0, 10) ?? (canSign ? 'never' : 'has no SSH key'),
+        ]),
+        ['custodian', 'last drill'],
+      ),
+      ...invalid.map((file) => `not a validly signed drill record for this backup: ${JSON.stringify(file)}`),
+      ...damaged,
+      '',
+      `${count} of ${custodians.length} custodians completed a backup drill within ${formatCount(policy.maxAgeDays.drill, 'day', 'days')}; ${threshold} are required`,
+      ...wrapLines(
+        outdated === undefined
+          ? `No server was asked whether epoch ${epoch} is still current: see quorate shares status.`
+          : `This backup is outdated, because ${outdated}. Run the drills on the current backup, which quorate shares backup names.`,
+      ),
+    ],
+  );
+  const isSound = outdated === undefined && invalid.length + damaged.length === 0;
+  return count >= threshold && isSound ? EXIT.done : EXIT.unverified;
 }

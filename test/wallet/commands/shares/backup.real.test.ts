@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -20,6 +20,7 @@ import {
   type Outcome,
   signChallenge,
   succeed,
+  unwrap,
   type WalletFixture,
   walletFactory,
 } from '../../../support/wallet-fixture.ts';
@@ -174,6 +175,43 @@ describe('the survival table of shares status', () => {
     expect(table).toEqual({ hsm: 'not applicable', ...expected });
     expect(stderr.includes('warning')).toBe(createCopy === undefined);
   });
+
+  it("follows the node's latest read-back, and the copies in quorate.yaml", async () => {
+    const [near, far, usb] = [await createStorage(), await inRegion('west'), await createStorage()];
+    const south = { backup: custodians.describe('south', [await inRegion('west')]) };
+    const withCopies = (...copies: readonly unknown[]) => ({
+      nodes: { north: { backup: custodians.describe('north', copies) }, south },
+    });
+    const wallet = await createWallet(withCopies(near, far));
+    const assess = async (): Promise<string> =>
+      (at((await wallet.operator('status')).json, 'survival') as { survives: string }[])
+        .map((one) => one.survives)
+        .join();
+    await wallet.commit();
+    expect(await assess()).toBe('yes,not applicable,yes,yes');
+    expect(unwrap((await wallet.run(['shares', 'status', wallet.name])).stdout)).toMatch(/read back on \d{4}-/);
+
+    await wallet.configure(withCopies(near));
+    expect(await assess()).toBe('yes,not applicable,yes,unknown');
+    await succeed(wallet.on('north', 'backup', '--to', usb, '--region', 'safe'));
+    expect(await assess()).toBe('yes,not applicable,yes,yes');
+    await succeed(wallet.on('north', 'refresh'));
+    expect(await assess()).toBe('yes,not applicable,yes,unknown');
+
+    await rename(near, `${near}.unmounted`);
+    expect((await wallet.on('north', 'backup')).code).toBe('file-missing');
+    expect(await assess()).toBe('no,not applicable,no,no');
+    expect((await wallet.operator('verify')).status).toBe(5);
+    await rename(`${near}.unmounted`, near);
+    expect(await wallet.settle()).toMatchObject({ status: 0, json: { advice: [] } });
+
+    await appendFile(wallet.path('quorate.yaml'), 'readiness: { max-age-days: { backup: 0 } }\n');
+    expect(await assess()).toBe('unknown,not applicable,unknown,unknown');
+    expect(findingTexts(await succeed(wallet.operator('verify')), 'open').join()).toContain('is older than 0 days');
+
+    await wallet.configure(withCopies(usb));
+    expect(adviceCodes(await wallet.operator('status'))).toEqual(['backup-missing']);
+  });
 });
 
 describe('a backup', () => {
@@ -276,6 +314,42 @@ describe('a backup', () => {
         5,
         [expect.stringMatching(/^anna-/), expect.stringMatching(/^bert-/)],
       ]);
+    });
+
+    it('is reported by the node, and stops counting with its age, its custodians and its epoch', async () => {
+      const { wallet, storage, nodes, backup } = await createBackedUp();
+      const drillAs = (name: string) =>
+        succeed(
+          wallet.run(
+            ['shares', 'drill', backup, '--as', name, '--key', custodians.person(name).sshKeyFile],
+            custodians.env,
+          ),
+        );
+      const check = () => wallet.run(['shares', 'drill', backup, '--format', 'json']);
+      for (const name of ['Anna', 'Bert']) await drillAs(name);
+      expect(await check()).toMatchObject({ status: 0, json: { outdated: null } });
+      await succeed(wallet.on('north', 'backup'));
+      const drills = [{ custodian: 'Anna' }, { custodian: 'Bert' }];
+      expect((await wallet.operator('status')).json).toMatchObject({
+        nodes: [{ backup: { drills } }, { backup: { drills: [] } }],
+      });
+
+      await appendFile(wallet.path('quorate.yaml'), 'readiness: { max-age-days: { drill: 0 } }\n');
+      expect((await check()).status).toBe(5);
+      await wallet.configure({
+        nodes: { ...nodes, north: { backup: custodians.describe('north', [storage], ['Anna', 'Bert']) } },
+      });
+      expect(await check()).toMatchObject({
+        status: 5,
+        json: { outdated: expect.stringContaining('custodians') as unknown },
+      });
+      await wallet.configure({ nodes });
+      await wallet.commit();
+      expect(await check()).toMatchObject({
+        status: 5,
+        json: { outdated: expect.stringContaining('epoch 2') as unknown },
+      });
+      expect((await drillAs('Cora')).stderr).toContain('outdated');
     });
 
     it("fails for a drill in another custodian's name, although a threshold has drilled", async () => {
