@@ -10,6 +10,7 @@ import {
   isSignedByNode,
   publishedShareStatusStatementSchema,
   computeWalletState,
+  suggestRaisingLastEpoch,
   type Wallet,
 } from '../shares/share-version-state.ts';
 import { findCommittedShareHeader } from '../shares/stored-share.ts';
@@ -99,14 +100,22 @@ export function verifyBackupManifest(
   const { wallet: name, node, epoch, hash } = manifest.header;
   if (name !== wallet.name)
     throw invalidBackupError(`this backup belongs to the wallet ${name}`, 'Use the backup of this wallet.');
-  if (!isSignedByNode(wallet, BACKUP_FORMAT, { node, text, signature }, epoch)) {
+  const isSigned = (pinned: Wallet): boolean => isSignedByNode(pinned, BACKUP_FORMAT, { node, text, signature }, epoch);
+  const findApprovedEpoch = (pinned: Wallet): ShareEpochState | undefined => {
+    const state = isSigned(pinned) ? computeWalletState(pinned, manifest.statements).epochs.get(epoch) : undefined;
+    return state !== undefined && findCommittedShareHeader(pinned, state, node)?.hash === hash ? state : undefined;
+  };
+  const epochState = findApprovedEpoch(wallet);
+  if (epochState !== undefined) return epochState;
+  const lastEpochHint = suggestRaisingLastEpoch(wallet, (pinned) => findApprovedEpoch(pinned)?.epoch ?? 0);
+  if (lastEpochHint !== undefined)
+    throw invalidBackupError(`the backup relies on a signing key that is not valid for epoch ${epoch}`, lastEpochHint);
+  if (!isSigned(wallet)) {
     throw invalidBackupError(
       `the backup manifest was modified, or was not signed with one of ${node}'s keys in quorate.yaml`,
       'Use another copy. If the node has a new signing key, add the old key to former-signing-keys.',
     );
   }
-  const epochState = computeWalletState(wallet, manifest.statements).epochs.get(epoch);
-  if (epochState !== undefined && findCommittedShareHeader(wallet, epochState, node)?.hash === hash) return epochState;
   throw invalidBackupError(
     `the backup manifest does not prove that the MPC nodes in quorate.yaml approved this share (key share epoch ${epoch})`,
     'Use the version of quorate.yaml that was current when the backed-up share was created: it has the right MPC nodes and signing keys.',

@@ -6,6 +6,7 @@ import {
   SHARE_STATUS_STATEMENT_FORMATS,
   type PublishedShareStatusStatement,
   computeWalletState,
+  suggestRaisingLastEpoch,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
@@ -155,6 +156,11 @@ export async function republishShareCommitRecord(wallet: Wallet, node: MpcNode):
   const record = await node.state.readRecord();
   const { committed } = computeWalletState(wallet, record);
   if (committed === 0) {
+    const hint = suggestRaisingLastEpoch(wallet, (pinned) => computeWalletState(pinned, record).committed);
+    if (hint !== undefined) {
+      const message = `${node.name}'s record of the last share refresh of ${wallet.name} relies on a signing key that is not valid for that epoch`;
+      throw new QuorateError('epoch-stale', message, { hint });
+    }
     throw new QuorateError(
       'epoch-stale',
       `${node.name} has no copy of the signed record of the last share refresh of ${wallet.name}`,

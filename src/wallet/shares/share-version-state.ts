@@ -208,6 +208,22 @@ export function isSignedByNode(wallet: Wallet, format: string, signed: SignedNod
   );
 }
 
+/**
+ * Returns a hint if `findEpoch` fails only because of a former key's `last-epoch`. That value is too low if the key
+ * was replaced while the KV stores were rolled back.
+ * @param findEpoch verifies something against a wallet, and returns its epoch, or 0.
+ */
+export function suggestRaisingLastEpoch(wallet: Wallet, findEpoch: (wallet: Wallet) => number): string | undefined {
+  const { formerKeys = [] } = wallet;
+  const epoch = findEpoch({ ...wallet, formerKeys: formerKeys.map((one) => ({ ...one, lastEpoch: Infinity })) });
+  const nodes = new Set(formerKeys.filter(({ lastEpoch }) => lastEpoch < epoch).map(({ node }) => node));
+  if (nodes.size === 0) return undefined;
+  return (
+    `A former signing key of ${[...nodes].join(' or ')} signed epoch ${epoch}, which is after that key's last-epoch in quorate.yaml. ` +
+    `If the other nodes' operators confirm that epoch ${epoch} is from before the key was lost, set last-epoch to ${epoch} on every machine.`
+  );
+}
+
 export interface ShareEpochState {
   readonly epoch: number;
   readonly staged: ReadonlyMap<string, { readonly header: ShareHeader; readonly envelope: string }>;
