@@ -10,6 +10,7 @@ import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { getManagedMpcNodeAuthRole } from './mpc-node-vault-resources.ts';
 import type { NodeAdminSession } from './obsolete-resources.ts';
+import { buildSecretIdMetadata, getDestroySecretIdPath } from './old-secret-ids.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {
@@ -18,6 +19,8 @@ export interface SecretIdFile {
   readonly rolePath: string;
   readonly file: string;
   readonly exists: boolean;
+  /** The node's pinned signing key. */
+  readonly signingKey: string;
 }
 
 /**
@@ -35,16 +38,17 @@ export async function planSecretIdFiles(
     const managedRole = getManagedMpcNodeAuthRole(wallet, node, config);
     if (managedRole?.role.method !== 'approle') return [];
     const configuredFile = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
-    return [{ node, rolePath: managedRole.path, name: basename(configuredFile ?? `${node}.secret-id`) }];
+    const name = basename(configuredFile ?? `${node}.secret-id`);
+    return [{ node, rolePath: managedRole.path, name, signingKey: config['signing-key'] }];
   });
   const files: SecretIdFile[] = [];
-  for (const { node, rolePath, name } of appRoles) {
+  for (const { node, rolePath, name, signingKey } of appRoles) {
     const session = selected.find((one) => one.node === node)?.session;
     if (session === undefined) continue;
     // Some file systems ignore case.
     const collides = appRoles.some((other) => other.node !== node && other.name.toLowerCase() === name.toLowerCase());
     const file = collides ? join(folder, node, name) : join(folder, name);
-    files.push({ node, session, rolePath, file, exists: await hasEntry(file) });
+    files.push({ node, session, rolePath, file, signingKey, exists: await hasEntry(file) });
   }
   return files;
 }
@@ -67,14 +71,15 @@ async function hasEntry(path: string): Promise<boolean> {
  * @throws QuorateError as `writeNewFileWithCallback` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
  */
 export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<void> {
-  const { node, session, rolePath, file } = target;
+  const { node, session, rolePath, file, signingKey } = target;
   if (signal.aborted) throw new QuorateError('cancelled', `cancelled before a secret id was issued for ${node}`);
   await ensurePrivateFolder(dirname(file));
   let accessor: string | undefined;
   try {
     await writeNewFileWithCallback(file, async (handle) => {
+      const metadata = JSON.stringify(buildSecretIdMetadata(signingKey));
       // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
-      const data = (await session.write(`${rolePath}/secret-id`, {})) as ResponseFields | null;
+      const data = (await session.write(`${rolePath}/secret-id`, { metadata })) as ResponseFields | null;
       const { secret_id: secretId, secret_id_accessor: issuedAccessor } = data ?? {};
       if (typeof issuedAccessor === 'string') accessor = issuedAccessor;
       if (typeof secretId !== 'string') {
@@ -89,7 +94,7 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
 }
 
 async function destroySecretId({ node, session, rolePath, file }: SecretIdFile, accessor: string): Promise<void> {
-  const path = `${rolePath}/secret-id-accessor/destroy`;
+  const path = getDestroySecretIdPath(rolePath);
   try {
     await session.write(path, { secret_id_accessor: accessor });
   } catch (error) {

@@ -5,9 +5,11 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Config } from '../../../config/config.ts';
 import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/edit-yaml.ts';
 import { diffLines } from '../../../core/documents/diff.ts';
+import { MAX_DOCUMENT_BYTES } from '../../../core/documents/yaml.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
+import { getManagedMpcNodeAuthRole } from '../../setup/mpc-node-vault-resources.ts';
 import { verifyStatementAndGetShareEpoch } from '../../shares/share-version-state.ts';
 import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
@@ -81,6 +83,13 @@ export const command = defineCommand({
       'key': oldKey,
       'last-epoch': lastEpoch,
     });
+    if (Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
+      throw new QuorateError(
+        'document-invalid',
+        `quorate.yaml was not changed: with the old key, it would be larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`,
+        { hint: 'Move some wallets to a second file, which you select with --config, and run this command again.' },
+      );
+    }
     for (const line of diffLines(config.text, text)) context.output.say(line);
     await requireConfirmation(
       context,
@@ -146,16 +155,37 @@ function withNewKey(text: string, nodePath: readonly string[], key: string, form
     : appendYaml(replaced, nodePath, { 'former-signing-keys': [formerKey] });
 }
 
-function nextSteps(
-  { wallet, tlsRoots }: ConfiguredWallet,
-  node: string,
-): (readonly [text: string, command?: string])[] {
+type Step = readonly [text: string, command?: string];
+
+/** The old machine's login can overwrite the node's stored share, whichever signing key is pinned. */
+function buildRevokeLoginStep({ wallet, config }: ConfiguredWallet, node: string): Step {
+  const nodeConfig = config.nodes[node];
+  const role = nodeConfig && getManagedMpcNodeAuthRole(wallet.name, node, nodeConfig)?.role;
+  if (role === undefined) return [`Revoke the credential with which ${node}'s old machine logs in, and its tokens.`];
+  const setup = `quorate shares setup ${wallet.name} --node ${node}`;
+  const tokens = `Its tokens cannot be revoked, and expire within ${role.ttl}`;
+  if (role.method === 'approle') {
+    return [
+      `Issue a new secret id for ${node} into an empty folder, and destroy the old machine's secret id. ${tokens}:`,
+      `${setup} --secret-ids DIR --destroy-old-secret-ids`,
+    ];
+  }
+  const credential = { cert: 'certificate', kubernetes: 'service account token', jwt: 'JWT' }[role.method];
+  return [
+    `Revoke the old machine's ${credential}, or change ${node}'s role so that it is rejected. ${tokens}. Apply a changed role:`,
+    setup,
+  ];
+}
+
+function nextSteps(loadedWallet: ConfiguredWallet, node: string): Step[] {
+  const { wallet, tlsRoots } = loadedWallet;
   const nodeArgs = `${wallet.name} --node ${node}`;
   const tlsRootStep = [
-    `On ${node}, create its new TLS root certificate (tls-root in quorate.yaml):`,
+    `On ${node}, create its new TLS root certificate (tls-root in quorate.yaml). The other nodes trust the old root until they renew their certificates with the new file:`,
     `quorate node tls ${nodeArgs} --root`,
   ] as const;
   return [
+    buildRevokeLoginStep(loadedWallet, node),
     ...(tlsRoots.has(node) ? [tlsRootStep] : []),
     [
       'Review the file, and distribute it to every node, operator and custodian. Regenerate the units and manifests. The other nodes can keep running.',

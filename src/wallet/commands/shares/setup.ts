@@ -9,6 +9,7 @@ import {
 } from '../../../cli/apply-vault-setup-file.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';
 import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createVaultResource } from '../../../vault/setup/resource.ts';
@@ -21,8 +22,10 @@ import {
   type ObsoleteNodeResources,
   type NodeAdminSession,
 } from '../../setup/obsolete-resources.ts';
+import { destroyNodeSecretId, getDestroySecretIdPath } from '../../setup/old-secret-ids.ts';
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
+import { describeSecretId, reviewSecretIds, type SecretIdReview } from './review-secret-ids.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import { createOperatorSessionCache } from '../../cli/operator-vault-sessions.ts';
 import {
@@ -39,11 +42,18 @@ export const command = defineCommand({
   options: {
     ...walletOptions,
     'node': { value: 'NAME', repeat: true, description: 'set up only this MPC node; can be repeated' },
-    'check': { description: 'change nothing; exit 5 if a server differs from quorate.yaml' },
+    'check': {
+      description:
+        'change nothing; exit 5 if a server differs from quorate.yaml, or a replaced machine can still log in',
+    },
     'yes': { description: 'apply the changes without asking' },
     'secret-ids': {
       value: 'DIR',
       description: 'also issue a secret id for each AppRole node into this folder; existing files are kept',
+    },
+    'destroy-old-secret-ids': {
+      description:
+        "destroy each AppRole node's secret ids except the newest, and all that were issued for a replaced signing key",
     },
   },
   examples: [
@@ -60,6 +70,10 @@ export const command = defineCommand({
       text: "also write north's AppRole secret id to the current folder",
     },
     {
+      command: 'quorate shares setup treasury --node north --secret-ids . --destroy-old-secret-ids',
+      text: "after the loss of north's machine: replace its secret id",
+    },
+    {
       command: 'quorate shares setup treasury --check',
       text: 'in a nightly job: exit 5 if the server configuration has changed',
     },
@@ -67,8 +81,10 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     const check = values.check === true;
     const folder = values['secret-ids'];
-    if (check && folder !== undefined) {
-      throw new QuorateError('usage', '--secret-ids cannot be used with --check, which changes nothing', {
+    const destroys = values['destroy-old-secret-ids'] === true;
+    if (check && (folder !== undefined || destroys)) {
+      const option = destroys ? '--destroy-old-secret-ids' : '--secret-ids';
+      throw new QuorateError('usage', `${option} cannot be used with --check, which changes nothing`, {
         hint: 'Omit one of the two options.',
       });
     }
@@ -89,6 +105,7 @@ export const command = defineCommand({
     if (secretIds?.length === 0) warnings.push('no secret id was issued: none of the nodes has an AppRole role');
     const missingSecretIds = secretIds?.filter(({ exists }) => !exists) ?? [];
 
+    const reviews: SecretIdReview[] = [];
     const targets: ServerSetupPlan[] = [];
     for (const one of nodes) {
       const { node, session } = one;
@@ -110,6 +127,16 @@ export const command = defineCommand({
       const secretIdPaths = missingSecretIds
         .filter((file) => file.node === node)
         .map(({ rolePath }) => `${rolePath}/secret-id`);
+      const review = await reviewSecretIds(loadedWallet, one, {
+        issues: secretIdPaths.length > 0,
+        destroys,
+        signal: context.signal,
+      });
+      if (review !== undefined) {
+        reviews.push(review);
+        warnings.push(...(check ? [] : review.problems), ...review.warnings);
+        if (review.toDestroy.length > 0) secretIdPaths.push(getDestroySecretIdPath(review.rolePath));
+      }
       targets.push({
         node,
         session,
@@ -119,24 +146,31 @@ export const command = defineCommand({
           recordPlannedVaultChanges(context, session, 'quorate shares setup', [...paths, ...secretIdPaths]),
       });
     }
+    const destructions = reviews.filter(({ toDestroy }) => toDestroy.length > 0);
     for (const warning of warnings) context.output.warn(warning);
     warnIfNoRedundancy(context, loadedWallet);
     if (context.output.format === 'table') {
       for (const { node, file } of missingSecretIds) context.output.say(`${node}: ${file} (new secret id)`);
+      for (const { node, toDestroy } of destructions)
+        for (const one of toDestroy) context.output.say(`${node}: destroy ${describeSecretId(one)}`);
     }
     return await applyVaultSetupFile(context, {
       targets,
       uncheckedKinds,
       check,
       yes: values.yes === true,
-      again:
-        missingSecretIds.length === 0
-          ? undefined
-          : `Issue a secret id for ${missingSecretIds.map(({ node }) => node).join(', ')}?`,
+      waiting: check ? reviews.flatMap(({ problems }) => problems) : [],
+      again: buildSecretIdQuestion(missingSecretIds, destructions),
       finish: async () => {
         for (const one of missingSecretIds) {
           await issueSecretId(one, context.signal);
           context.output.say(`issued   ${one.node}: ${one.file}`);
+        }
+        for (const { node, session, rolePath, toDestroy } of destructions) {
+          for (const { accessor } of toDestroy) {
+            await destroyNodeSecretId(session, rolePath, accessor, context.signal);
+            context.output.say(`destroyed  ${node}: ${accessor}`);
+          }
         }
       },
       details: () => ({
@@ -148,9 +182,18 @@ export const command = defineCommand({
           ...(secretIds !== undefined && {
             secretIds: secretIds.map(({ node, file, exists }) => ({ node, file, state: exists ? 'kept' : 'issued' })),
           }),
+          ...(destroys && {
+            destroyedSecretIds: destructions.flatMap(({ node, toDestroy, tokenTtl }) =>
+              toDestroy.map(({ accessor }) => ({ node, accessor, tokenTtl })),
+            ),
+          }),
         },
         lines: [
-          ...(secretIds ?? []).map(describeSecretId),
+          ...(secretIds ?? []).map(describeSecretIdFile),
+          ...destructions.flatMap(({ node, tokenTtl }) =>
+            wrapLines(`Tokens from ${node}'s destroyed secret ids cannot be revoked, and expire within ${tokenTtl}.`),
+          ),
+          ...(destroys && destructions.length === 0 ? ['No secret id was destroyed: there is no old one.'] : []),
           ...formatSharedClusterWarnings(sharedClusters),
           ...pinHints,
         ],
@@ -229,7 +272,19 @@ async function compareNode(
   return { changes, lacksParts: false };
 }
 
-function describeSecretId({ node, file, exists }: SecretIdFile): string {
+/** Returns the confirmation question for a run that changes only secret ids. */
+function buildSecretIdQuestion(
+  issued: readonly SecretIdFile[],
+  destroyed: readonly SecretIdReview[],
+): string | undefined {
+  const [issuedFor, destroyedFor] = [issued, destroyed].map((some) => some.map(({ node }) => node).join(', '));
+  if (destroyed.length === 0) return issued.length === 0 ? undefined : `Issue a secret id for ${issuedFor}?`;
+  return issued.length === 0
+    ? `Destroy the old secret ids of ${destroyedFor}?`
+    : `Issue a secret id for ${issuedFor}, and destroy the old ones of ${destroyedFor}?`;
+}
+
+function describeSecretIdFile({ node, file, exists }: SecretIdFile): string {
   return exists
     ? `Kept ${file}, which already exists. To issue a new secret id for ${node}, move the file away first.`
     : `The secret id of ${node} is in ${file}. Keep it on that node only.`;

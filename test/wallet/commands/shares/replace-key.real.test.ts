@@ -1,7 +1,8 @@
-import { cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { appendFile, cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { MAX_DOCUMENT_BYTES } from '../../../../src/core/documents/yaml.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { findBackup, pieceOptions, sharedCustodians } from '../../../support/wallet-backup.ts';
@@ -10,6 +11,7 @@ import {
   type Outcome,
   signChallenge,
   succeed,
+  unwrap,
   walletFactory,
   type WalletFixture,
 } from '../../../support/wallet-fixture.ts';
@@ -85,6 +87,67 @@ describe('shares replace-key', () => {
     expect(await replaceKey(wallet, wallet.keys.north, '--yes')).toMatchObject({ status: 0, json: { changed: false } });
     expect(await readConfig(wallet)).toBe(before);
   });
+
+  it('never writes a file that is too large to read', async () => {
+    await wallet.configure();
+    await appendFile(
+      wallet.path('quorate.yaml'),
+      '#'.repeat(MAX_DOCUMENT_BYTES - (await readConfig(wallet)).length - 10),
+    );
+    expect((await replaceKey(wallet, newKeys[0] ?? '', '--yes')).code).toBe('document-invalid');
+    await succeed(wallet.operator('status'));
+  });
+});
+
+describe("a replaced machine's secret id", () => {
+  const logsIn = async (wallet: WalletFixture, secretId: string): Promise<boolean> => {
+    const body = { role_id: `${wallet.name}-north`, secret_id: secretId };
+    return (await wallet.asRoot('north', 'POST', 'auth/approle/login', body)).status === 200;
+  };
+
+  it('fails setup --check until the step that replace-key lists has destroyed it', async () => {
+    const wallet = await createWallet();
+    await wallet.setUp();
+    const old = await readFile(wallet.path('north.secret-id'), 'utf8');
+    const words = ['--node', 'north', '--key', await wallet.enroll('north'), '--last-epoch', '0', '--yes'];
+    const { stdout } = await succeed(wallet.run(['shares', 'replace-key', wallet.name, ...words]));
+    expect(unwrap(stdout)).toContain('expire within 10m');
+    expect((await wallet.operator('setup', '--check')).status).toBe(5);
+    const step = /quorate (shares setup .*)/.exec(stdout)?.[1]?.split(' ') ?? [];
+    expect((await wallet.run(step)).code).toBe('terminal-needed');
+    expect(await logsIn(wallet, old)).toBe(true);
+    await succeed(wallet.run([...step, '--yes']));
+    expect(await logsIn(wallet, old)).toBe(false);
+    expect(await logsIn(wallet, await readFile(wallet.path('DIR', 'north.secret-id'), 'utf8'))).toBe(true);
+    expect((await succeed(wallet.operator('setup', '--check'))).stderr).not.toContain('secret id');
+  });
+
+  it('is reported without metadata too, and is never passed unchecked', async () => {
+    const wallet = await createWallet();
+    await wallet.setUp();
+    const role = `auth/approle/role/${wallet.name}-north`;
+    const old = String(at((await wallet.asRoot('north', 'POST', `${role}/secret-id`, {})).body, 'data', 'secret_id'));
+    await succeed(wallet.operator('setup', '--check'));
+    await succeed(wallet.operator('setup', '--destroy-old-secret-ids', '--yes'));
+    await succeed(replaceKey(wallet, await wallet.enroll('north'), '--last-epoch', '0', '--yes'));
+    expect(unwrap((await wallet.operator('setup', '--check')).stderr)).toContain('may be from before');
+    const issued = await succeed(wallet.operator('setup', '--node', 'north', '--secret-ids', 'new', '--yes'));
+    expect(issued.stderr).toContain('--destroy-old-secret-ids');
+    expect((await wallet.operator('setup', '--check')).status).toBe(5);
+    const destroyed = await succeed(wallet.operator('setup', '--destroy-old-secret-ids', '--yes'));
+    expect(destroyed.json).toMatchObject({ destroyedSecretIds: [{ node: 'north', tokenTtl: '10m' }] });
+    expect(await logsIn(wallet, old)).toBe(false);
+    await succeed(wallet.operator('setup', '--check'));
+
+    const policy = 'path "*" { capabilities = ["read", "list"] }';
+    await wallet.asRoot('north', 'PUT', 'sys/policies/acl/reader', { policy });
+    const { body } = await wallet.asRoot('north', 'POST', 'auth/token/create', { policies: ['reader'] });
+    await writeFile(wallet.path('north.token'), String(at(body, 'auth', 'client_token')));
+    expect(await wallet.operator('setup', '--check')).toMatchObject({
+      status: 5,
+      json: { waiting: [expect.stringContaining('were not checked')] },
+    });
+  });
 });
 
 describe('a node that has lost its signing key', () => {
@@ -134,6 +197,23 @@ describe('a node that has lost its signing key', () => {
 });
 
 describe('a former signing key', () => {
+  it('whose last-epoch is too low is named by the commands that fail because of it', async () => {
+    const { storage, nodes } = await custodians.plan();
+    const wallet = await createWallet({ nodes });
+    await wallet.commit();
+    await wallet.commit();
+    await succeed(replaceKey(wallet, await wallet.enroll('north'), '--yes', '--last-epoch', '1'));
+    const backups = [await findBackup(storage, 'north', 2), await findBackup(storage, 'south', 2)];
+    const failures = [
+      await wallet.on('north', 'restore', '--backup', backups[0] ?? ''),
+      await wallet.on('south', 'restore', '--backup', backups[1] ?? ''),
+      await wallet.on('south', 'refresh', '--republish'),
+    ];
+    for (const { stderr } of failures) expect(unwrap(stderr)).toContain('set last-epoch to 2');
+    await writeConfig(wallet, (await readConfig(wallet)).replace('last-epoch: 1', 'last-epoch: 2'));
+    await succeed(wallet.on('south', 'refresh', '--republish'));
+  });
+
   it('counts for no later epoch', async () => {
     const wallet = await createWallet();
     await wallet.commit();

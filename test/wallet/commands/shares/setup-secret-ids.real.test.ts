@@ -66,9 +66,9 @@ describe('shares setup --secret-ids', () => {
     const write = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'writeFile').mockRejectedValueOnce(diskFull);
     const file = inFolder('full');
     const target = { node: 'north', session: shared().root.north, rolePath: 'auth/approle/role/treasury-north' };
-    await expect(issueSecretId({ ...target, file, exists: false }, new AbortController().signal)).rejects.toMatchObject(
-      { code: 'file-invalid' },
-    );
+    await expect(
+      issueSecretId({ ...target, file, exists: false, signingKey: '' }, new AbortController().signal),
+    ).rejects.toMatchObject({ code: 'file-invalid' });
     expect(write).toHaveBeenCalledOnce();
     write.mockRestore();
     expect(existsSync(file)).toBe(false);
