@@ -19,6 +19,7 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { writeNewFileWithCallback, readTextFile } from '../../core/files/files.ts';
 import { formatRelativePath } from '../../core/text-layout.ts';
+import { endpointPath } from '../../vault/api/node-vault-commands.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 import { loginOption } from '../../cli/cluster-options.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
@@ -187,15 +188,22 @@ async function issueTicketFile(
   invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   const path = resolve(context.cwd, output);
+  const role = buildCustodianTokenRoleName(ceremony, holder);
   // Create the file first: a ticket that could not be saved would still be valid.
   await writeNewFileWithCallback(path, async (handle) => {
     const policy = await writeCustodianTokenPolicy(issuer, ceremony, invitation, home);
+    // A custodian's role exists from their first ticket until all tickets are revoked.
+    const earlierRole = await issuer.session.request('GET', endpointPath('addTokenRole', { role_name: role }));
+    if (earlierRole.status === 200) {
+      context.output.warn(
+        "this custodian's earlier ticket stays valid until it expires. If it was lost or stolen, revoke all tickets with --end, and issue new ones.",
+      );
+    }
     const wrapTtl = Math.min(ttl, MAX_WRAP_TTL_MINUTES * 60);
     const ticket = await issueWrappedCustodianToken(issuer, { ceremony, holder, policy, cidrs, ttl, wrapTtl });
     await handle.writeFile(renderWrappedCustodianToken(ticket));
   });
   const file = formatRelativePath(context.cwd, path);
-  const role = buildCustodianTokenRoleName(ceremony, holder);
   const boundStep = invitation?.step.id;
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: boundStep ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,

@@ -16,6 +16,7 @@ import {
   parseSecondsOption,
   reportApiKeyReuse,
   awaitApiKeyReplication,
+  warnAboutEarlierApiKeys,
   warnIfTtlCapped,
 } from './options.ts';
 
@@ -71,6 +72,7 @@ export const command = defineCommand({
     reportApiKeyReuse(context, key);
     if (!key.again) warnIfTtlCapped(context, client, key, request.ttl ?? keyTtlSeconds);
     await awaitApiKeyReplication(context, client, key);
+    if (!key.again) await warnAboutEarlierApiKeys(context, client, key);
     const file = values.output ?? '';
     context.output.result({ ...apiKeyToJson(at, key), roleId, file, again: key.again }, () =>
       formatIssuedApiKey(context, key, { file, login: client.login(file, wrap !== undefined) }),

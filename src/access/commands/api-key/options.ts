@@ -3,8 +3,9 @@ import * as v from 'valibot';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { cidrSchema } from '../../../core/cidr.ts';
 import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
-import { QuorateError } from '../../../core/errors.ts';
+import { QuorateError, rethrowUnexpected } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-detection.ts';
+import { formatCount } from '../../../core/text-layout.ts';
 import { createFileSink } from '../../../core/files/secret-file-writer.ts';
 import type { ApiKeyIssueResult } from '../../idempotent-secret-id.ts';
 import { type ApiKey, getCappedTtlSeconds, type IssuedApiKey, type AuthRoleRef } from '../../secret-ids.ts';
@@ -154,6 +155,33 @@ export function reportApiKeyReuse(
     output.warn('this API key has been rotated and is due for revocation after the overlap period. Use the newer key');
   if (afterEnded) {
     output.warn('the API key issued earlier with this --idempotency-key was revoked or has expired; issued a new key');
+  }
+}
+
+const MAX_NAMED_KEYS = 3;
+
+/** Warns about the holder's earlier keys, which a new key does not revoke. A rotation reports the key that it replaces. */
+export async function warnAboutEarlierApiKeys(
+  { output }: CommandContext,
+  client: ApiKeyManager,
+  { accessor, holder, replaces }: ApiKey,
+): Promise<void> {
+  try {
+    const others = (await client.list()).filter(
+      (one) => one.holder === holder && ![accessor, replaces].includes(one.accessor),
+    );
+    if (others.length === 0) return;
+    const revoke =
+      others.length > MAX_NAMED_KEYS
+        ? `see quorate access key list ${client.at.role}`
+        : `run quorate access key revoke ${client.at.role} ${others.map((one) => one.accessor).join(' ')}`;
+    output.warn(
+      `the holder has ${formatCount(others.length, 'other valid key', 'other valid keys')}. To revoke keys that the new one replaces, ${revoke}`,
+    );
+  } catch (error) {
+    // The new key is already in its file.
+    rethrowUnexpected(error);
+    output.warn(`the holder's earlier keys, if any, stay valid, and could not be listed: ${error.message}`);
   }
 }
 

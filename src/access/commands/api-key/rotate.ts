@@ -19,6 +19,7 @@ import {
   parseSecondsOption,
   reportApiKeyReuse,
   awaitApiKeyReplication,
+  warnAboutEarlierApiKeys,
 } from './options.ts';
 
 /** `quorate access key rotate ROLE`: issues a new key; the old one stays valid for an overlap period. */
@@ -77,6 +78,7 @@ export const command = defineCommand({
     );
     reportApiKeyReuse(context, key);
     await awaitApiKeyReplication(context, keys, key);
+    if (!key.again) await warnAboutEarlierApiKeys(context, keys, key);
     const file = values.output ?? '';
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];
     if (values.wait === true) {

@@ -191,6 +191,17 @@ describe(`access key on ${SERVER}`, () => {
     expect(again.stderr).toContain('this API key has been rotated');
   });
 
+  it("is issued with a warning about the holder's other valid keys", async () => {
+    expect((await issue('twice', 'twice-1.key')).stderr).not.toContain('other valid key');
+    const [first] = await keysOf('twice');
+    const rotate = (file: string) => key({}, 'rotate', 'ci', '--holder', 'twice', '--output', file);
+    expect((await rotate('twice-2.key')).stderr).not.toContain('other valid key');
+    for (const ended of [await rotate('twice-3.key'), await issue('twice', 'twice-4.key')]) {
+      expect(ended.status, ended.stderr).toBe(0);
+      expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain(`access key revoke ci ${first?.accessor}`);
+    }
+  });
+
   it('is another one where an earlier version of quorate died before it gave it to anybody', async () => {
     const bench = await shared();
     const token = keeper['BAO_TOKEN'] ?? '';
