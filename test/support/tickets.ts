@@ -10,12 +10,17 @@ import { lastRecord } from './desk.ts';
 import { quorate } from './quorate.ts';
 
 /** The administrator issues a ticket, and the custodian gets it. @returns its file, on the custodian's machine. */
-export async function ticketFor({ desk }: Apart, person: Custodian, cidr = '127.0.0.1/32'): Promise<string> {
+export async function ticketFor(
+  { desk }: Apart,
+  person: Custodian,
+  { cidr = '127.0.0.1/32', hasEarlier }: { readonly cidr?: string; readonly hasEarlier?: boolean } = {},
+): Promise<string> {
   const { folder } = await lastRecord(desk);
   const name = `${person.name}-${Date.now()}.ticket`;
   const args = ['custodian', 'ticket', folder, '--holder', person.name, '--cidr', cidr, '--remote', 'handover'];
   const ended = await quorate([...args, '--output', name], { cwd: desk });
   expect(ended.status, ended.stderr).toBe(0);
+  if (hasEarlier !== undefined) expect(ended.stderr.includes('earlier ticket'), ended.stderr).toBe(hasEarlier);
   const own = join(person.home, name);
   await cp(join(desk, name), own);
   await chmod(own, 0o600);

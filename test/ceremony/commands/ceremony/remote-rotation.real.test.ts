@@ -65,9 +65,9 @@ describe('a root token', () => {
     const copy = join(await temporaryFolder(), basename(folder));
     await cp(folder, copy, { recursive: true });
     const [hers, his, elsewhere] = [
-      await ticketFor(apart, alice),
+      await ticketFor(apart, alice, { hasEarlier: false }),
       await ticketFor(apart, bo),
-      await ticketFor(apart, cleo, '10.9.9.9/32'),
+      await ticketFor(apart, cleo, { cidr: '10.9.9.9/32' }),
     ];
     await expectAnswers(shared(), revoked, first, [['GET', `${PATHS.generateRoot}/attempt`, 403]]);
     const stolen = join(alice.home, 'copy.ticket');
@@ -97,7 +97,7 @@ describe('a root token', () => {
     await handIn(apart, lost, 'again.receipt');
     await desk.waitFor("Bo's receipt is for another nonce");
     // Cleo's share never arrives, and she asks again when it is over: the token is in a receipt that is still to come.
-    const cleos = ['--ticket', await ticketFor(apart, cleo)];
+    const cleos = ['--ticket', await ticketFor(apart, cleo, { hasEarlier: true })];
     await loseShare(apart, cleo, second, /generate-root(?:-token)?\/update$/, ...cleos);
     await handIn(apart, await joinWith(alice, second, '--ticket', hers));
     const last = await joinWith(bo, second, '--ticket', his);

@@ -139,7 +139,7 @@ describe("a replaced machine's secret id", () => {
     expect(await logsIn(wallet, old)).toBe(false);
     await succeed(wallet.operator('setup', '--check'));
 
-    const policy = 'path "*" { capabilities = ["read", "list"] }';
+    const policy = 'path "*" { capabilities = ["read", "list", "sudo"] }';
     await wallet.asRoot('north', 'PUT', 'sys/policies/acl/reader', { policy });
     const { body } = await wallet.asRoot('north', 'POST', 'auth/token/create', { policies: ['reader'] });
     await writeFile(wallet.path('north.token'), String(at(body, 'auth', 'client_token')));
