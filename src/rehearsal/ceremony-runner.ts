@@ -69,10 +69,15 @@ export class RehearsalRunner {
     this.#participants = participants;
   }
 
-  async login(peer: Peer): Promise<PeerSession> {
-    const { directory, login } = this.#options;
+  /** Returns the AppRole credentials that the init created. */
+  async readLogin(): Promise<{ readonly roleId: string; readonly secretIdFile: string }> {
+    const { directory } = this.#options;
     const roleId = (await readTextFile(join(this.records[0] ?? directory, ROLE_ID_FILE))).trim();
-    return login(peer, { roleId, secretIdFile: join(directory, SECRET_ID_FILE) });
+    return { roleId, secretIdFile: join(directory, SECRET_ID_FILE) };
+  }
+
+  async login(peer: Peer): Promise<PeerSession> {
+    return this.#options.login(peer, await this.readLogin());
   }
 
   /**

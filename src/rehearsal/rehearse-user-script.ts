@@ -72,7 +72,12 @@ export async function rehearseCeremony(
     say(`The simulated custodians' encrypted shares are in ${dirname(firstCustodian.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
   return stage.perform(
-    renderRehearsalCeremonyScript(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
+    renderRehearsalCeremonyScript(script, everybody, {
+      failedRotation,
+      savedSnapshot,
+      trial: keyService?.trial,
+      login: await stage.readLogin(),
+    }),
     {
       stanzas,
     },

@@ -105,13 +105,15 @@ interface ScriptSubstitutes {
   readonly savedSnapshot?: string | undefined;
   /** The fields with which a migration tests the rehearsal's new seal. */
   readonly trial?: Fields | undefined;
+  /** The rehearsal's ceremony login, which a plan replaces instead of the real one. */
+  readonly login?: { readonly roleId: string; readonly secretIdFile: string };
 }
 
 /** Renders a user's script other than init for the temporary cluster. */
 export function renderRehearsalCeremonyScript(
   script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
-  { failedRotation, savedSnapshot, trial }: ScriptSubstitutes = {},
+  { failedRotation, savedSnapshot, trial, login }: ScriptSubstitutes = {},
 ): string {
   const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: RootTokenPlan };
   const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
@@ -156,9 +158,11 @@ export function renderRehearsalCeremonyScript(
       to: standInTo,
     });
   }
+  const loginFields = { 'path': 'auth/approle', 'role-id': login?.roleId, 'secret-id-file': login?.secretIdFile };
+  const actions = plan?.map((one) => (one.action === 'replace-secret-id' ? { ...one, ...loginFields } : one));
   return renderRehearsalScript(script, people, {
     ...common,
-    plan: plan && withLocalAudit(plan, `plan-${PEER_FILES.audit}`),
+    plan: actions && withLocalAudit(actions, `plan-${PEER_FILES.audit}`),
   });
 }
 

@@ -4,6 +4,7 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { applyCeremonyScriptApiWrites, flattenMountConfig } from './apply-vault-api-writes.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff-against-server.ts';
+import { replaceSecretId } from './replace-secret-id.ts';
 import {
   type RootTokenPlanAction,
   formatPlanActionTitle,
@@ -49,6 +50,9 @@ async function applyAction(
       return;
     case 'delete':
       await deletePath(run, session, action.path);
+      return;
+    case 'replace-secret-id':
+      await replaceSecretId(run, session, action);
       return;
     case 'read':
       await readAndCheck(run, session, action, title);

@@ -104,7 +104,8 @@ async function findAuditRestriction(session: PeerSession, action: RootTokenPlanA
 
 function findUnsupportedMethod(action: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
-  if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
+  if (action.action === 'replace-secret-id' || status !== 200 || typeof paths !== 'object' || paths === null)
+    return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
   // KV version 2 has a catch-all route for paths written in the style of version 1.
   if (routes.length === 1 && routes[0]?.[0] === '/^.*$') {

@@ -84,7 +84,8 @@ export function hasExpectedFields(
   return Object.entries(expected).every(([key, value]) => key in fields && fieldMatchesReadBack(key, value, fields));
 }
 
-async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
+async function readPathState(session: PeerSession, { action, path }: RootTokenPlanAction): Promise<PathState> {
+  if (action === 'replace-secret-id') return { kind: 'unreadable' };
   try {
     const data = await readBackApiPath(session, path);
     if (data === null || data === undefined) return { kind: 'absent' };
@@ -97,6 +98,8 @@ async function readPathState(session: PeerSession, { path }: RootTokenPlanAction
 }
 
 function describeAction(action: RootTokenPlanAction, current: PathState): readonly string[] {
+  if (action.action === 'replace-secret-id')
+    return ["destroys the role's SecretIDs and tokens", `+ a new SecretID in ${action['secret-id-file']}`];
   const state =
     current.kind === 'there' ? 'exists' : current.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
   if (action.action === 'delete') return [current.kind === 'there' ? 'exists, will be deleted' : state];

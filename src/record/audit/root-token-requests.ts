@@ -68,6 +68,9 @@ export class RootTokenRequests {
     const byId = new Map(this.#select(window).map(([key, request]) => [key.split(' ')[0], request]));
     // The logs hide the values that were written, so a repeated write may have replaced the reviewed ones.
     const pending = plan.filter(({ action }) => action !== 'read');
+    const replacements = plan.flatMap(({ action, path }) =>
+      action === 'replace-secret-id' ? [createSecretIdReplacementMatcher(`${home}${path}/role`)] : [],
+    );
     return [...byId.values()]
       .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
       .flatMap(({ time, operation, path, namespace, accessor }): UnplannedRequest[] => {
@@ -76,6 +79,7 @@ export class RootTokenRequests {
         const isAt = (planPath: string): boolean => `${namespace}${path}` === `${home}${planPath}`;
         const isRead = operation === 'read';
         if (HOUSEKEEPING_PATH.test(path)) return [];
+        if (replacements.some((matches) => matches(operation, `${namespace}${path}`))) return [];
         if (isRead && (HOUSEKEEPING_READ.test(path) || plan.some((one) => isAt(one.path) || isAt(`${one.path}/tune`))))
           return [];
         const action = operation === 'create' || operation === 'update' ? 'write' : operation;
@@ -94,6 +98,25 @@ export class RootTokenRequests {
         this.#derived.has(accessor) || (issuedAt >= firstSecond && issuedAt <= to && Date.parse(time) >= from),
     );
   }
+}
+
+/**
+ * Returns a test for the requests of one `replace-secret-id` action, in their order: the search for the role, one new
+ * SecretID, and the destruction of that role's other SecretIDs.
+ */
+function createSecretIdReplacementMatcher(roles: string): (operation: string, path: string) => boolean {
+  let replacedRole: string | undefined;
+  return (operation, path) => {
+    if (!`${path}/`.startsWith(`${roles}/`)) return false;
+    const [role = '', ...segments] = path.slice(roles.length + 1).split('/');
+    const endpoint = segments.join('/');
+    if (operation === 'list') return true;
+    if (operation === 'read') return endpoint === '' || endpoint === 'role-id';
+    if (endpoint === 'secret-id-accessor/destroy') return role === replacedRole;
+    if (endpoint !== 'secret-id' || replacedRole !== undefined) return false;
+    replacedRole = role;
+    return true;
+  };
 }
 
 /** The time in which the ceremony could have generated its root token, in Unix milliseconds. */
