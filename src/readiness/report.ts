@@ -51,20 +51,32 @@ export function buildReadinessReport(facts: Facts): ReadinessReport {
     return { kind, name, time, holdings: listHoldings(facts, people, departure) };
   });
   const clusters = new Map(facts.clusters.map((cluster) => [cluster.name, assessCluster(facts, people, cluster)]));
-  const describeSubject = (kind: SubjectReport['kind'], name: string, losses: Readonly<Record<Loss, Answer>>): SubjectReport => ({
+  const describeSubject = (
+    kind: SubjectReport['kind'],
+    name: string,
+    losses: Readonly<Record<Loss, Answer>>,
+  ): SubjectReport => ({
     kind,
     name,
     answers: LOSSES.map((loss) => {
       const exposure = findExposure(departures, { kind, name, loss });
       if (exposure !== undefined) return { loss, ...exposure };
-      const risk = config.readiness.accept.find((one) => one[kind] === name && one.loss === loss && !hasLapsed(one, policy.now));
+      const risk = config.readiness.accept.find(
+        (one) => one[kind] === name && one.loss === loss && !hasLapsed(one, policy.now),
+      );
       const answer = losses[loss];
-      return { loss, ...answer, ...(risk !== undefined && isGap(answer) && { accepted: { reason: risk.reason, until: risk.until } }) };
+      return {
+        loss,
+        ...answer,
+        ...(risk !== undefined && isGap(answer) && { accepted: { reason: risk.reason, until: risk.until } }),
+      };
     }),
   });
   const subjects = [
     ...[...clusters].map(([name, { losses }]) => describeSubject('cluster', name, losses)),
-    ...facts.wallets.map((wallet) => describeSubject('wallet', wallet.name, assessWallet(facts, people, wallet, clusters))),
+    ...facts.wallets.map((wallet) =>
+      describeSubject('wallet', wallet.name, assessWallet(facts, people, wallet, clusters)),
+    ),
   ];
   const answers = subjects.flatMap((subject) => subject.answers);
   return {
@@ -79,13 +91,20 @@ export function buildReadinessReport(facts: Facts): ReadinessReport {
   };
 }
 
-const hasLapsed = ({ until }: AcceptedRisk, now: Date): boolean => until !== undefined && Date.parse(until) + DAY_MS <= now.getTime();
+const hasLapsed = ({ until }: AcceptedRisk, now: Date): boolean =>
+  until !== undefined && Date.parse(until) + DAY_MS <= now.getTime();
 
 /** Returns no while a departure's holding affects this answer. An accepted risk does not cover a later departure. */
-function findExposure(departures: readonly DepartureReport[], { kind, name, loss }: NonNullable<Holding['affects']>): Answer | undefined {
+function findExposure(
+  departures: readonly DepartureReport[],
+  { kind, name, loss }: NonNullable<Holding['affects']>,
+): Answer | undefined {
   for (const departure of departures) {
-    const holding = departure.holdings.find(({ affects }) => affects?.kind === kind && affects.name === name && affects.loss === loss);
-    if (holding !== undefined) return answerNo(`${describeDeparture(departure)}; still usable: ${holding.description}`, holding.next);
+    const holding = departure.holdings.find(
+      ({ affects }) => affects?.kind === kind && affects.name === name && affects.loss === loss,
+    );
+    if (holding !== undefined)
+      return answerNo(`${describeDeparture(departure)}; still usable: ${holding.description}`, holding.next);
   }
   return undefined;
 }
@@ -100,7 +119,14 @@ function listExpiries({ expiries, config, policy }: Facts, answers: readonly Ans
       expires === undefined
         ? []
         : // Evidence that a job renews, such as a snapshot, would otherwise always be about to expire.
-          [{ kind: 'evidence', name: description, time: expires, soon: isSoon(expires, Math.min(warningMs, (Date.parse(expires) - Date.parse(time)) / 4)) } as const],
+          [
+            {
+              kind: 'evidence',
+              name: description,
+              time: expires,
+              soon: isSoon(expires, Math.min(warningMs, (Date.parse(expires) - Date.parse(time)) / 4)),
+            } as const,
+          ],
     ),
   ].toSorted((one, other) => one.time.localeCompare(other.time) || one.name.localeCompare(other.name, 'en'));
 }

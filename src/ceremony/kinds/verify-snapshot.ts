@@ -24,6 +24,9 @@ import type { SnapshotFile } from '../snapshot/load.ts';
 import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';
 import { checkCanStartTemporaryServer, withSnapshotOnTemporaryServer } from '../snapshot/recovery-mode.ts';
 import { getSnapshotShareSet } from '../snapshot/collect-snapshot-shares.ts';
+import { validateSealSettings } from '../../hsm/kms/configuration.ts';
+import { SEAL_TYPE } from '../../hsm/kms/envelope.ts';
+import { parseServerConfig } from '../../hsm/server-config.ts';
 
 const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),
@@ -112,7 +115,10 @@ async function assertSealConfig(
 ): Promise<readonly string[]> {
   if (seal === 'shamir') {
     if (file === undefined && isSpare !== true) return [];
-    throw new QuorateError('usage', `the snapshot has a Shamir seal: omit ${file === undefined ? '--spare-seal' : '--seal-config'}`);
+    throw new QuorateError(
+      'usage',
+      `the snapshot has a Shamir seal: omit ${file === undefined ? '--spare-seal' : '--seal-config'}`,
+    );
   }
   if (file === undefined) {
     throw new QuorateError('usage', `the snapshot uses auto-unseal (${seal}), and cannot be opened without that seal`, {
@@ -125,7 +131,9 @@ async function assertSealConfig(
   const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
   if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) {
     const stanzas = seal === SEAL_TYPE ? parseServerConfig([{ name: path, text }]).seals : [];
-    return stanzas.flatMap(({ settings }) => validateSealSettings(settings, {}).settings.tokens.map(({ name }) => name));
+    return stanzas.flatMap(({ settings }) =>
+      validateSealSettings(settings, {}).settings.tokens.map(({ name }) => name),
+    );
   }
   throw new QuorateError('document-invalid', `${path} must contain a seal stanza, and only seal settings`, {
     faults: others.map(({ line }) => ({
@@ -182,7 +190,13 @@ async function recordResult(
   const finding = ok
     ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealedNote}`
     : `${unread} of the snapshot's ${entries} entries cannot be read`;
-  await run.record({ event: 'check', code: SNAPSHOT_READABLE_CHECK, ok, finding, facts: { digest, ...counts, ...subject } });
+  await run.record({
+    event: 'check',
+    code: SNAPSHOT_READABLE_CHECK,
+    ok,
+    finding,
+    facts: { digest, ...counts, ...subject },
+  });
   if (ok) {
     run.people.say(`  ${finding}`);
     return;

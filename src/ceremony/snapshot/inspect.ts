@@ -4,6 +4,9 @@ import * as v from 'valibot';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { compareVersions, type ServerProduct } from '../../vault/cluster/server-product.ts';
 import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
+import { rethrowUnlessQuorateError } from '../../core/errors.ts';
+import { SEAL_TYPE, readEnvelope } from '../../hsm/kms/envelope.ts';
+import { decodeBlobInfo } from '../../hsm/kms/protobuf-messages.ts';
 
 export interface ThresholdAndShareCount {
   readonly shares: number;

@@ -195,7 +195,10 @@ export async function readPublicKeyExpiry(
   const toMs = (time: Date | number | null): number => (time === null ? 0 : time.valueOf());
   const encrypting = key.subkeys.filter(canEncrypt);
   const subkeyTimes = await Promise.all(encrypting.map(async (one) => toMs(await one.getExpirationTime())));
-  const last = Math.min(toMs(await key.getExpirationTime()), encrypting.length === 0 ? Infinity : Math.max(...subkeyTimes));
+  const last = Math.min(
+    toMs(await key.getExpirationTime()),
+    encrypting.length === 0 ? Infinity : Math.max(...subkeyTimes),
+  );
   return { fingerprint: key.getFingerprint().toUpperCase(), expires: last === Infinity ? undefined : new Date(last) };
 }
 

@@ -32,7 +32,15 @@ export function assessCluster(facts: Facts, people: People, cluster: ClusterFact
   if (isUnreadable(live)) {
     // Without the servers, nothing shows that the stored evidence is about their present keys.
     const unknown = answerUnknown(live.problem, `quorate status --cluster ${name}`);
-    const losses = { custodian: unknown, administrator: unknown, server: unknown, cluster: unknown, seal: unknown, node: NO_NODES, region: unknown };
+    const losses = {
+      custodian: unknown,
+      administrator: unknown,
+      server: unknown,
+      cluster: unknown,
+      seal: unknown,
+      node: NO_NODES,
+      region: unknown,
+    };
     return { losses, failover: unknown };
   }
   const askQuorums = (ask: (quorum: Quorum) => readonly Answer[]): readonly Answer[] =>
@@ -43,16 +51,30 @@ export function assessCluster(facts: Facts, people: People, cluster: ClusterFact
   const shares = askQuorums((quorum) => [assessQuorum(quorum, facts.policy)]);
   const restoreFrom = (folders: readonly SnapshotFolder[]): Answer =>
     live.voters === undefined
-      ? answerUnknown(`quorate cannot test the backups of ${live.seal.storageType} storage; test them yourself, and accept this risk`, 'quorate help readiness')
+      ? answerUnknown(
+          `quorate cannot test the backups of ${live.seal.storageType} storage; test them yourself, and accept this risk`,
+          'quorate help readiness',
+        )
       : requireAll('by restoring a snapshot', [...shares, assessSnapshots(facts, cluster, folders)]);
   const restore = restoreFrom(cluster.snapshots);
-  const failover = assessRemainingPeers(facts, name, live, 'one server', live.peers.filter(({ isServing }) => isServing).length - 1);
-  const seal = live.seal.recoverySeal ? assessSealLoss(facts, cluster) : answerNotApplicable('the cluster has a Shamir seal');
+  const failover = assessRemainingPeers(
+    facts,
+    name,
+    live,
+    'one server',
+    live.peers.filter(({ isServing }) => isServing).length - 1,
+  );
+  const seal = live.seal.recoverySeal
+    ? assessSealLoss(facts, cluster)
+    : answerNotApplicable('the cluster has a Shamir seal');
   const assessRegion = (region: string): Answer => {
     const elsewhere = cluster.snapshots.filter((folder) => (folder.region ?? region) !== region);
     const snapshot =
       elsewhere.length === 0 && !isGap(restore)
-        ? answerUnknown(`no folder under clusters.${name}.snapshots is known to be in another region`, `quorate snapshot save DIR --cluster ${name}`)
+        ? answerUnknown(
+            `no folder under clusters.${name}.snapshots is known to be in another region`,
+            `quorate snapshot save DIR --cluster ${name}`,
+          )
         : restoreFrom(elsewhere.length === 0 ? cluster.snapshots : elsewhere);
     const rebuild = requireAll('by restoring a snapshot in another region', [snapshot, assessKit(facts, region)]);
     const survivors = live.peers.filter((peer) => peer.isServing && peer.region !== region).length;
@@ -60,7 +82,10 @@ export function assessCluster(facts: Facts, people: People, cluster: ClusterFact
   };
   const regions = [...new Set(live.peers.map(({ region }) => region))].map(assessRegion);
   const losses = {
-    custodian: requireAll('a threshold of proved shares remains without any one custodian', askQuorums((quorum) => assessEachAbsence(quorum, facts.policy))),
+    custodian: requireAll(
+      'a threshold of proved shares remains without any one custodian',
+      askQuorums((quorum) => assessEachAbsence(quorum, facts.policy)),
+    ),
     administrator: requireAll('from the recovery kit, with a quorum of custodians', [
       assessKit(facts),
       ...shares,
@@ -85,9 +110,13 @@ function orRestore(failover: Answer, restore: Answer): Answer {
 function assessAdministratorAbsence(facts: Facts, people: People, cluster: string, quorum: Quorum): readonly Answer[] {
   const administrators = people.listAdministrators(cluster).map((name) => people.identify(name));
   if (administrators.length > 0)
-    return quorum.members.filter(({ person }) => administrators.includes(person)).map((member) => assessQuorum(quorum, facts.policy, member));
+    return quorum.members
+      .filter(({ person }) => administrators.includes(person))
+      .map((member) => assessQuorum(quorum, facts.policy, member));
   return assessEachAbsence(quorum, facts.policy).map((answer) =>
-    isGap(answer) ? answerUnknown(`no record names the administrator, and ${answer.reason}`, `${quorum.drillCommand} --as NAME`) : answer,
+    isGap(answer)
+      ? answerUnknown(`no record names the administrator, and ${answer.reason}`, `${quorum.drillCommand} --as NAME`)
+      : answer,
   );
 }
 
@@ -95,13 +124,21 @@ function assessAdministratorAbsence(facts: Facts, people: People, cluster: strin
  * Answers whether the cluster keeps serving after a loss.
  * @param survivors the number of unsealed peers that remain.
  */
-function assessRemainingPeers({ policy }: Facts, cluster: string, live: LiveCluster, loss: string, survivors: number): Answer {
+function assessRemainingPeers(
+  { policy }: Facts,
+  cluster: string,
+  live: LiveCluster,
+  loss: string,
+  survivors: number,
+): Answer {
   const { voters, peers } = live;
   const next = `quorate status --cluster ${cluster}`;
   const serving = peers.filter(({ isServing }) => isServing).length;
   if (!live.hasActiveNode) return answerUnknown(`${cluster} has no active node`, next);
-  if (voters === undefined) return answerUnknown(`quorate cannot check that the ${live.seal.storageType} storage outlives ${loss}`, next);
-  if (isUnreadable(voters)) return survivors <= 0 ? answerNo(`no peer remains without ${loss}`, next) : answerUnknown(voters.problem, next);
+  if (voters === undefined)
+    return answerUnknown(`quorate cannot check that the ${live.seal.storageType} storage outlives ${loss}`, next);
+  if (isUnreadable(voters))
+    return survivors <= 0 ? answerNo(`no peer remains without ${loss}`, next) : answerUnknown(voters.problem, next);
   // Autopilot and quorate.yaml name peers differently, so assume that each peer without a healthy vote is a survivor.
   const remaining = survivors - Math.max(0, serving - voters.healthy);
   const needed = Math.floor(voters.total / 2) + 1;

@@ -27,16 +27,30 @@ interface Target {
 
 /** Counts people across all seals and backups. A person who has left still counts towards an attack, but not for a recovery. */
 export function countPeople(facts: Facts, people: People): readonly PersonReport[] {
-  const wallets = facts.wallets.map((wallet) => ({ name: wallet.name, quorums: [...buildBackupQuorums(facts, people, wallet).values()] }));
+  const wallets = facts.wallets.map((wallet) => ({
+    name: wallet.name,
+    quorums: [...buildBackupQuorums(facts, people, wallet).values()],
+  }));
   const quorums = [
-    ...facts.clusters.flatMap(({ name, seals }) => seals.flatMap((seal) => buildSealQuorum(facts, people, name, seal) ?? [])),
+    ...facts.clusters.flatMap(({ name, seals }) =>
+      seals.flatMap((seal) => buildSealQuorum(facts, people, name, seal) ?? []),
+    ),
     ...wallets.flatMap((wallet) => wallet.quorums),
   ];
   const targets: readonly Target[] = [
     ...quorums.map((quorum) => ({ name: quorum.name, quorums: [quorum], needed: 1 })),
-    ...wallets.map(({ name, quorums: backups }) => ({ name: `${WALLET_KEY_PREFIX}${name}`, quorums: backups, needed: facts.config.wallets[name]?.threshold ?? Infinity })),
+    ...wallets.map(({ name, quorums: backups }) => ({
+      name: `${WALLET_KEY_PREFIX}${name}`,
+      quorums: backups,
+      needed: facts.config.wallets[name]?.threshold ?? Infinity,
+    })),
   ];
-  const names = new Map(quorums.flatMap(({ members }) => members).toReversed().map(({ person, name }) => [person, name]));
+  const names = new Map(
+    quorums
+      .flatMap(({ members }) => members)
+      .toReversed()
+      .map(({ person, name }) => [person, name]),
+  );
   const reports = [...names].map(([person, name]): PersonReport => {
     const own = quorums.filter(({ members }) => members.some((member) => member.person === person));
     const ownTargets = targets.filter((target) => target.quorums.some((quorum) => own.includes(quorum)));
@@ -45,11 +59,15 @@ export function countPeople(facts: Facts, people: People): readonly PersonReport
       .filter((target) => !alone.includes(target))
       .map((target) => {
         const others = new Set(target.quorums.flatMap(({ members }) => members.map((member) => member.person)));
-        const partners = [...others].filter((other) => isReachedBy(target, [person, other]) && !isReachedBy(target, [other]));
+        const partners = [...others].filter(
+          (other) => isReachedBy(target, [person, other]) && !isReachedBy(target, [other]),
+        );
         return { quorum: target.name, partners: partners.map((other) => names.get(other) ?? other) };
       })
       .filter(({ partners }) => partners.length > 0);
-    const blocks = own.filter((quorum) => countAvailable(quorum) >= quorum.threshold && countAvailable(quorum, person) < quorum.threshold);
+    const blocks = own.filter(
+      (quorum) => countAvailable(quorum) >= quorum.threshold && countAvailable(quorum, person) < quorum.threshold,
+    );
     const listNames = (list: readonly { readonly name: string }[]): string[] => list.map((one) => one.name);
     return { name, holds: listNames(own), reachesAlone: listNames(alone), reachesWithOne, blocks: listNames(blocks) };
   });
@@ -57,7 +75,9 @@ export function countPeople(facts: Facts, people: People): readonly PersonReport
 }
 
 function isReachedBy({ quorums, needed }: Target, persons: readonly string[]): boolean {
-  const opened = quorums.filter(({ members, threshold }) => members.filter(({ person }) => persons.includes(person)).length >= threshold);
+  const opened = quorums.filter(
+    ({ members, threshold }) => members.filter(({ person }) => persons.includes(person)).length >= threshold,
+  );
   return opened.length >= needed;
 }
 

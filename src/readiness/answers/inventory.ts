@@ -20,26 +20,41 @@ export const listKeys = (facts: Facts): readonly KeyEntry[] => [
 
 function listClusterKeys(facts: Facts, { name, live, seals, snapshots }: ClusterFacts): readonly KeyEntry[] {
   const findLastCeremony = (kinds: readonly string[], namespace?: string): string | null =>
-    listSealRecords(facts, name, namespace).findLast(({ opened, isComplete }) => isComplete && kinds.includes(opened.kind))?.lines.at(-1)?.time ?? null;
+    listSealRecords(facts, name, namespace)
+      .findLast(({ opened, isComplete }) => isComplete && kinds.includes(opened.kind))
+      ?.lines.at(-1)?.time ?? null;
   const server = isUnreadable(live) ? undefined : live;
   const keys = seals.map((seal): KeyEntry => {
     const roster = isUnreadable(seal.roster) ? undefined : seal.roster;
-    const isRecovery = roster === undefined ? seal.namespace === undefined && server?.seal.recoverySeal === true : roster.seal === 'recovery';
+    const isRecovery =
+      roster === undefined
+        ? seal.namespace === undefined && server?.seal.recoverySeal === true
+        : roster.seal === 'recovery';
     return {
       name: `${isRecovery ? 'recovery' : 'unseal'} key of ${seal.name}`,
-      purpose: isRecovery ? 'authorises rotations and root tokens' : 'decrypts the root key; authorises rotations and root tokens',
-      location: roster === undefined ? 'split among unknown custodians' : `split among custodians, threshold ${roster.threshold}`,
+      purpose: isRecovery
+        ? 'authorises rotations and root tokens'
+        : 'decrypts the root key; authorises rotations and root tokens',
+      location:
+        roster === undefined
+          ? 'split among unknown custodians'
+          : `split among custodians, threshold ${roster.threshold}`,
       holders: roster?.shares.map(({ holder }) => holder) ?? [],
       version: roster === undefined ? null : `generation ${roster.generation}`,
       lastRotation: findLastCeremony(['init', isRecovery ? 'rotate-recovery-key' : 'rotate-root-key'], seal.namespace),
     };
   });
-  const [newest] = snapshots.flatMap((folder) => (folder.newest === undefined || isUnreadable(folder.newest) ? [] : [folder.newest]));
+  const [newest] = snapshots.flatMap((folder) =>
+    folder.newest === undefined || isUnreadable(folder.newest) ? [] : [folder.newest],
+  );
   const tokens = newest?.hsmTokens;
   const sealKey: KeyEntry = {
     name: `seal key of ${name}`,
     purpose: 'decrypts the root key at each start',
-    location: tokens === undefined ? `${newest?.manifest.seal ?? server?.seal.type} seal` : `HSM tokens, threshold ${tokens.threshold}`,
+    location:
+      tokens === undefined
+        ? `${newest?.manifest.seal ?? server?.seal.type} seal`
+        : `HSM tokens, threshold ${tokens.threshold}`,
     holders: tokens?.names ?? [],
     version: null,
     lastRotation: null,
@@ -47,7 +62,14 @@ function listClusterKeys(facts: Facts, { name, live, seals, snapshots }: Cluster
   return [
     ...keys,
     ...(server?.seal.recoverySeal === true ? [sealKey] : []),
-    { name: `root key of ${name}`, purpose: 'decrypts the keyring', location: "the cluster's storage, encrypted by the seal", holders: [], version: null, lastRotation: findLastCeremony(['init', 'rotate-root-key']) },
+    {
+      name: `root key of ${name}`,
+      purpose: 'decrypts the keyring',
+      location: "the cluster's storage, encrypted by the seal",
+      holders: [],
+      version: null,
+      lastRotation: findLastCeremony(['init', 'rotate-root-key']),
+    },
     {
       name: `keyring of ${name}`,
       purpose: 'encrypts all stored data',
@@ -74,6 +96,15 @@ function listWalletKeys({ config }: Facts, { name, state }: WalletFacts): readon
     };
     if (backup === undefined) return [share];
     const holders = backup.custodians.map((custodian) => custodian.name);
-    return [share, { ...common, name: `backup passphrase of ${name}/${node}`, purpose: "decrypts the key share's backup", location: `split among custodians, threshold ${backup.threshold}`, holders }];
+    return [
+      share,
+      {
+        ...common,
+        name: `backup passphrase of ${name}/${node}`,
+        purpose: "decrypts the key share's backup",
+        location: `split among custodians, threshold ${backup.threshold}`,
+        holders,
+      },
+    ];
   });
 }

@@ -25,7 +25,9 @@ export class People {
 
   constructor(facts: Pick<Facts, 'config' | 'clusters' | 'records'>) {
     const { config, clusters, records } = facts;
-    const rosters = clusters.flatMap(({ seals }) => seals).flatMap(({ roster }) => (roster === undefined || isUnreadable(roster) ? [] : [roster]));
+    const rosters = clusters
+      .flatMap(({ seals }) => seals)
+      .flatMap(({ roster }) => (roster === undefined || isUnreadable(roster) ? [] : [roster]));
     const nodes = Object.values(config.wallets).flatMap((wallet) => Object.values(wallet.nodes));
     const holders = [
       ...rosters.flatMap(({ shares }) => shares.map(describeHolder)),
@@ -35,7 +37,9 @@ export class People {
     const participants = records
       .flatMap(({ lines }) => filterRecordLines(lines, 'participant'))
       .map(({ name, pgp, ssh }) => describeHolder({ holder: name, pgp: pgp?.replaceAll(' ', '').toUpperCase(), ssh }));
-    const formerHolders = rosters.flatMap(({ previous = [] }) => previous.map(({ holder }) => describeHolder({ holder })));
+    const formerHolders = rosters.flatMap(({ previous = [] }) =>
+      previous.map(({ holder }) => describeHolder({ holder })),
+    );
     this.holders = holders;
     this.entries = [...holders, ...participants, ...formerHolders];
     this.#facts = facts;
@@ -60,8 +64,12 @@ export class People {
 
   /** Returns the names of the people who have run a ceremony of a cluster. */
   listAdministrators(cluster: string): readonly string[] {
-    const lines = this.#facts.records.filter(({ opened }) => opened.cluster === cluster).flatMap((record) => record.lines);
-    const names = filterRecordLines(lines, 'participant').filter(({ role }) => role === 'administrator').map(({ name }) => name);
+    const lines = this.#facts.records
+      .filter(({ opened }) => opened.cluster === cluster)
+      .flatMap((record) => record.lines);
+    const names = filterRecordLines(lines, 'participant')
+      .filter(({ role }) => role === 'administrator')
+      .map(({ name }) => name);
     return [...new Set(names)];
   }
 }

@@ -36,7 +36,8 @@ export function assessQuorum(quorum: Quorum, policy: EvidencePolicy, absent?: Qu
     const reason = `${circumstance}${present.length + unlisted} of ${name} can be used, and the threshold is ${threshold}`;
     return answerNo(reason, quorum.changeCommand);
   }
-  const findProof = ({ proofs }: QuorumMember) => proofs.find((proof) => explainStaleEvidence(proof, policy) === undefined);
+  const findProof = ({ proofs }: QuorumMember) =>
+    proofs.find((proof) => explainStaleEvidence(proof, policy) === undefined);
   const evidence = present.flatMap((member) => {
     const proof = findProof(member);
     if (proof === undefined) return [];
@@ -47,10 +48,15 @@ export function assessQuorum(quorum: Quorum, policy: EvidencePolicy, absent?: Qu
   const gaps = present
     .filter((member) => findProof(member) === undefined)
     .map(({ name: member, proofs: [proof] }) =>
-      proof === undefined ? `${member} was never tested` : `the test of ${member} ${explainStaleEvidence(proof, policy)}`,
+      proof === undefined
+        ? `${member} was never tested`
+        : `the test of ${member} ${explainStaleEvidence(proof, policy)}`,
     );
   if (unlisted > 0) gaps.push(`${unlisted} not in the roster`);
-  return answerUnknown(`${circumstance}${evidence.length} of ${name} ${evidence.length === 1 ? 'is' : 'are'} proved, and the threshold is ${threshold}: ${gaps.join('; ')}`, quorum.drillCommand);
+  return answerUnknown(
+    `${circumstance}${evidence.length} of ${name} ${evidence.length === 1 ? 'is' : 'are'} proved, and the threshold is ${threshold}: ${gaps.join('; ')}`,
+    quorum.drillCommand,
+  );
 }
 
 /** Returns the answer for the absence of each member in turn. */

@@ -9,10 +9,15 @@ import { type Answer, answerUnknown } from './answer.ts';
 import type { People } from './people.ts';
 import type { Quorum } from './quorum.ts';
 
-export const listSealRecords = ({ records }: Pick<Facts, 'records'>, cluster: string, namespace?: string): readonly CeremonyRecord[] =>
+export const listSealRecords = (
+  { records }: Pick<Facts, 'records'>,
+  cluster: string,
+  namespace?: string,
+): readonly CeremonyRecord[] =>
   records.filter(({ opened }) => opened.cluster === cluster && opened.namespace === namespace);
 
-export const getRotationKind = ({ seal }: Roster): string => (seal === 'recovery' ? 'rotate-recovery-key' : 'rotate-root-key');
+export const getRotationKind = ({ seal }: Roster): string =>
+  seal === 'recovery' ? 'rotate-recovery-key' : 'rotate-root-key';
 
 export const formatSealOptions = (cluster: string, { namespace }: SealFacts): string =>
   `--cluster ${cluster}${namespace === undefined ? '' : ` --namespace ${namespace}`}`;
@@ -28,7 +33,9 @@ export function buildSealQuorum(facts: Facts, people: People, cluster: string, s
     members: roster.shares.map((entry) => ({
       name: entry.holder,
       person: people.identify(entry.holder),
-      isGone: facts.config.readiness.departures.some((departure) => isShareExposed(departure, people, seal.name, roster, entry)),
+      isGone: facts.config.readiness.departures.some((departure) =>
+        isShareExposed(departure, people, seal.name, roster, entry),
+      ),
       proofs: entry['proved-at'] === undefined ? [] : [{ kind: 'drill', time: entry['proved-at'] }],
     })),
     drillCommand: `quorate drill ${formatSealOptions(cluster, seal)}`,
@@ -40,29 +47,45 @@ export function buildSealQuorum(facts: Facts, people: People, cluster: string, s
 export function findRosterDoubt(facts: Facts, cluster: ClusterFacts, seal: SealFacts): Answer | undefined {
   const { name, roster, namespace, unfinishedCeremony } = seal;
   if (roster === undefined || isUnreadable(roster)) {
-    const reason = roster === undefined ? `quorate.yaml names no roster for ${name}` : `the roster of ${name} cannot be read: ${roster.problem}`;
+    const reason =
+      roster === undefined
+        ? `quorate.yaml names no roster for ${name}`
+        : `the roster of ${name} cannot be read: ${roster.problem}`;
     return answerUnknown(reason, 'quorate help custodian enroll');
   }
   if (unfinishedCeremony !== undefined)
-    return answerUnknown(`a ceremony that changes the keys of ${name} is unfinished`, `quorate ceremony resume ${quoteShellWord(unfinishedCeremony)}`);
+    return answerUnknown(
+      `a ceremony that changes the keys of ${name} is unfinished`,
+      `quorate ceremony resume ${quoteShellWord(unfinishedCeremony)}`,
+    );
   const doubt = (cause: string): Answer =>
-    answerUnknown(`the roster of ${name} is outdated, because ${cause}; install the current roster first`, `quorate drill ${formatSealOptions(cluster.name, seal)}`);
+    answerUnknown(
+      `the roster of ${name} is outdated, because ${cause}; install the current roster first`,
+      `quorate drill ${formatSealOptions(cluster.name, seal)}`,
+    );
   const recorded = listSealRecords(facts, cluster.name, namespace)
     .filter(({ isComplete }) => isComplete)
-    .flatMap(({ folder, lines }) => filterRecordLines(lines, 'roster').map(({ generation }) => ({ folder, generation })))
+    .flatMap(({ folder, lines }) =>
+      filterRecordLines(lines, 'roster').map(({ generation }) => ({ folder, generation })),
+    )
     .at(-1);
   if (recorded !== undefined && recorded.generation > roster.generation)
     return doubt(`${recorded.folder} has generation ${recorded.generation}`);
-  const cause = namespace === undefined ? (compareWithServers(cluster, roster) ?? compareWithSnapshots(cluster, roster)) : undefined;
+  const cause =
+    namespace === undefined
+      ? (compareWithServers(cluster, roster) ?? compareWithSnapshots(cluster, roster))
+      : undefined;
   return cause === undefined ? undefined : doubt(cause);
 }
 
 function compareWithServers({ live }: ClusterFacts, roster: Roster): string | undefined {
   if (isUnreadable(live)) return undefined;
   const { clusterId, recoverySeal, threshold, shares } = live.seal;
-  if (clusterId !== undefined && clusterId !== (roster['cluster-id'] ?? clusterId)) return 'the servers have another cluster ID';
+  if (clusterId !== undefined && clusterId !== (roster['cluster-id'] ?? clusterId))
+    return 'the servers have another cluster ID';
   if (recoverySeal !== (roster.seal === 'recovery')) return 'the servers have another kind of seal';
-  if (threshold !== roster.threshold || shares !== countShares(roster)) return `the servers need ${threshold} of ${shares} shares`;
+  if (threshold !== roster.threshold || shares !== countShares(roster))
+    return `the servers need ${threshold} of ${shares} shares`;
   return undefined;
 }
 
@@ -72,9 +95,12 @@ function compareWithSnapshots({ snapshots }: ClusterFacts, roster: Roster): stri
   for (const { saved } of snapshots) {
     const manifest = saved[0]?.manifest;
     if (manifest?.roster === undefined || Date.parse(manifest.taken) < lastProof) continue;
-    if (manifest.roster.generation > roster.generation) return `a later snapshot has generation ${manifest.roster.generation}`;
-    const isSameRoster = rostersHaveCommonShare(manifest.roster, roster) && getLastShareVerificationTime(manifest.roster) >= lastProof;
-    if (isSameRoster && manifest['roster-in-doubt'] === true) return "a later snapshot shows that the cluster's keys have changed";
+    if (manifest.roster.generation > roster.generation)
+      return `a later snapshot has generation ${manifest.roster.generation}`;
+    const isSameRoster =
+      rostersHaveCommonShare(manifest.roster, roster) && getLastShareVerificationTime(manifest.roster) >= lastProof;
+    if (isSameRoster && manifest['roster-in-doubt'] === true)
+      return "a later snapshot shows that the cluster's keys have changed";
   }
   return undefined;
 }

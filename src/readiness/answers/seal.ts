@@ -16,7 +16,8 @@ export function assessSealLoss(facts: Facts, cluster: ClusterFacts): Answer {
     .toSorted((one, other) => Date.parse(other.manifest.taken) - Date.parse(one.manifest.taken));
   if (newest === undefined || isGap(snapshots)) return snapshots;
   const tests = listSnapshotTests(facts, cluster).filter(
-    ({ isPassed, keyId, time }) => isPassed && keyId === newest.manifest['key-id'] && isEvidenceCurrent({ kind: 'snapshot-test', time }, policy),
+    ({ isPassed, keyId, time }) =>
+      isPassed && keyId === newest.manifest['key-id'] && isEvidenceCurrent({ kind: 'snapshot-test', time }, policy),
   );
   const cite = ({ record, time }: SnapshotTest, how: string): Answer =>
     answerYes(how, [citeEvidence('snapshot-test', `decryption test ${record} ${how}`, time, policy)]);
@@ -25,14 +26,19 @@ export function assessSealLoss(facts: Facts, cluster: ClusterFacts): Answer {
   const { names = [], threshold = 0 } = newest.hsmTokens ?? {};
   if (names.length <= threshold || spareTest !== undefined) {
     return spareTest === undefined
-      ? answerUnknown(`no spare copy of the key of the ${newest.manifest.seal} seal was tested; without that key, the cluster and its snapshots are lost`, `${command} --spare-seal`)
+      ? answerUnknown(
+          `no spare copy of the key of the ${newest.manifest.seal} seal was tested; without that key, the cluster and its snapshots are lost`,
+          `${command} --spare-seal`,
+        )
       : requireAll("with a spare copy of the seal's key", [cite(spareTest, 'with the spare seal')]);
   }
   return requireAll(
     `any ${threshold} of ${names.length} HSM tokens unseal the cluster`,
     names.map((lost) => {
       // A token under an unknown name could be the lost one.
-      const test = tests.find(({ hsmTokens }) => hsmTokens.length > 0 && hsmTokens.every((name) => name !== lost && names.includes(name)));
+      const test = tests.find(
+        ({ hsmTokens }) => hsmTokens.length > 0 && hsmTokens.every((name) => name !== lost && names.includes(name)),
+      );
       return test === undefined
         ? answerUnknown(`no snapshot was decrypted with a seal stanza that omits the HSM token ${lost}`, command)
         : cite(test, `without ${lost}`);

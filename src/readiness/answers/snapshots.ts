@@ -3,7 +3,13 @@ import { SNAPSHOT_READABLE_CHECK } from '../../ceremony/kinds/verify-snapshot.ts
 import { explainStaleEvidence } from '../../core/evidence.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
 import { findRecordedChecks } from '../../record/events.ts';
-import { type ClusterFacts, type Facts, isUnreadable, type ListedSnapshot, type SnapshotFolder } from '../facts/facts.ts';
+import {
+  type ClusterFacts,
+  type Facts,
+  isUnreadable,
+  type ListedSnapshot,
+  type SnapshotFolder,
+} from '../facts/facts.ts';
 import { type Answer, answerNo, answerUnknown, answerYes, chooseBest, citeEvidence, requireAll } from './answer.ts';
 import { listSealRecords } from './seal-quorum.ts';
 
@@ -27,22 +33,26 @@ const KEY_CHANGING_KINDS = new Set(['init', 'rotate-root-key', 'rotate-recovery-
 /** Lists a cluster's decryption tests, newest first. */
 export function listSnapshotTests(facts: Facts, { name, snapshots }: ClusterFacts): readonly SnapshotTest[] {
   const manifests = snapshots.flatMap(({ saved }) => saved.map(({ manifest }) => manifest));
-  return listSealRecords(facts, name).toReversed().flatMap(({ opened, lines }) => {
-    const check = findRecordedChecks(lines, SNAPSHOT_READABLE_CHECK).at(-1);
-    if (check === undefined) return [];
-    const details = { ...findRecordedChecks(lines, 'snapshot').at(-1)?.facts, ...check.facts };
-    const keyId = details['key id'] ?? manifests.find(({ digest }) => digest === details['digest'])?.['key-id'];
-    return {
-      record: opened.id,
-      time: check.time,
-      isPassed: check.ok,
-      keyId: keyId?.toString(),
-      generation: details['generation'],
-      hasUnreadNamespaces: Number(details['sealed'] ?? 0) > 0,
-      usedSpareSeal: details['spare seal'] === true,
-      hsmTokens: Object.entries(details).flatMap(([key, value]) => (key.startsWith('hsm token ') ? String(value) : [])),
-    };
-  });
+  return listSealRecords(facts, name)
+    .toReversed()
+    .flatMap(({ opened, lines }) => {
+      const check = findRecordedChecks(lines, SNAPSHOT_READABLE_CHECK).at(-1);
+      if (check === undefined) return [];
+      const details = { ...findRecordedChecks(lines, 'snapshot').at(-1)?.facts, ...check.facts };
+      const keyId = details['key id'] ?? manifests.find(({ digest }) => digest === details['digest'])?.['key-id'];
+      return {
+        record: opened.id,
+        time: check.time,
+        isPassed: check.ok,
+        keyId: keyId?.toString(),
+        generation: details['generation'],
+        hasUnreadNamespaces: Number(details['sealed'] ?? 0) > 0,
+        usedSpareSeal: details['spare seal'] === true,
+        hsmTokens: Object.entries(details).flatMap(([key, value]) =>
+          key.startsWith('hsm token ') ? String(value) : [],
+        ),
+      };
+    });
 }
 
 export function formatSnapshotTestCommand(cluster: string, { path, manifest }: ListedSnapshot): string {
@@ -54,28 +64,47 @@ export function formatSnapshotTestCommand(cluster: string, { path, manifest }: L
 export function assessSnapshots(facts: Facts, cluster: ClusterFacts, folders: readonly SnapshotFolder[]): Answer {
   const [first, ...others] = folders.map((folder) => assessFolder(facts, cluster, folder));
   if (first !== undefined) return chooseBest(first, ...others);
-  return answerUnknown(`quorate.yaml names no folder under clusters.${cluster.name}.snapshots`, `quorate snapshot save DIR --cluster ${cluster.name}`);
+  return answerUnknown(
+    `quorate.yaml names no folder under clusters.${cluster.name}.snapshots`,
+    `quorate snapshot save DIR --cluster ${cluster.name}`,
+  );
 }
 
 function assessFolder(facts: Facts, cluster: ClusterFacts, { folder, newest, saved }: SnapshotFolder): Answer {
   const save = `quorate snapshot save ${quoteShellWord(folder)} --cluster ${cluster.name}`;
   if (newest === undefined) return answerNo(`${folder} has no snapshot of ${cluster.name}`, save);
-  if (isUnreadable(newest)) return answerUnknown(saved.length === 0 ? newest.problem : `the newest snapshot is unusable: ${newest.problem}`, save);
+  if (isUnreadable(newest))
+    return answerUnknown(
+      saved.length === 0 ? newest.problem : `the newest snapshot is unusable: ${newest.problem}`,
+      save,
+    );
   const { taken } = newest.manifest;
-  const stale = explainStaleEvidence({ kind: 'snapshot', time: taken, invalidatedBy: findLaterKeyChange(facts, cluster, newest) }, facts.policy);
+  const stale = explainStaleEvidence(
+    { kind: 'snapshot', time: taken, invalidatedBy: findLaterKeyChange(facts, cluster, newest) },
+    facts.policy,
+  );
   if (stale !== undefined) return answerUnknown(`the newest snapshot in ${folder} ${stale}`, save);
-  const intact = answerYes('the snapshot is intact', [citeEvidence('snapshot', `snapshot ${newest.path}`, taken, facts.policy)]);
+  const intact = answerYes('the snapshot is intact', [
+    citeEvidence('snapshot', `snapshot ${newest.path}`, taken, facts.policy),
+  ]);
   return requireAll('by restoring a snapshot', [intact, assessDecryption(facts, cluster, newest)]);
 }
 
-function findLaterKeyChange(facts: Facts, { name, live, snapshots: folders }: ClusterFacts, { manifest }: ListedSnapshot): string | undefined {
-  const later = folders.flatMap(({ saved }) => saved[0] ?? []).find((one) => one.manifest.taken > manifest.taken && one.manifest['key-id'] !== manifest['key-id']);
+function findLaterKeyChange(
+  facts: Facts,
+  { name, live, snapshots: folders }: ClusterFacts,
+  { manifest }: ListedSnapshot,
+): string | undefined {
+  const later = folders
+    .flatMap(({ saved }) => saved[0] ?? [])
+    .find((one) => one.manifest.taken > manifest.taken && one.manifest['key-id'] !== manifest['key-id']);
   if (later !== undefined) return `${later.path} has newer keys`;
   if (!isUnreadable(live)) {
     const { clusterId = manifest['cluster-id'], recoverySeal, shares, threshold } = live.seal;
     if (clusterId !== manifest['cluster-id']) return 'the servers have another cluster ID';
     if (recoverySeal === (manifest.seal === 'shamir')) return 'the servers have another kind of seal';
-    if (shares !== manifest.shares || threshold !== manifest.threshold) return `the servers need ${threshold} of ${shares} shares`;
+    if (shares !== manifest.shares || threshold !== manifest.threshold)
+      return `the servers need ${threshold} of ${shares} shares`;
   }
   const change = listSealRecords(facts, name).find(
     ({ opened, lines, isComplete, snapshots }) =>

@@ -3,18 +3,33 @@ import { getLatestBackup } from '../../wallet/shares/backup-reports.ts';
 import { assessLossTolerance, type WalletLossTolerance } from '../../wallet/shares/share-loss-tolerance.ts';
 import { type CommittedWallet, type Facts, isUnreadable, type WalletFacts } from '../facts/facts.ts';
 import { isBackupCustodianExposed } from '../offboarding/exposure.ts';
-import { type Answer, answerNotApplicable, answerUnknown, answerYes, chooseBest, citeEvidence, citeLiveState, isGap, requireAll } from './answer.ts';
+import {
+  type Answer,
+  answerNotApplicable,
+  answerUnknown,
+  answerYes,
+  chooseBest,
+  citeEvidence,
+  citeLiveState,
+  isGap,
+  requireAll,
+} from './answer.ts';
 import type { ClusterAnswers } from './cluster.ts';
 import { assessKit } from './kit.ts';
 import type { People } from './people.ts';
 import { assessEachAbsence, assessQuorum, type Quorum } from './quorum.ts';
 
 /** Returns the custodians of each node that has a backup in quorate.yaml. Proofs are for the current backup only. */
-export function buildBackupQuorums({ config }: Facts, people: People, { name: wallet, state }: WalletFacts): ReadonlyMap<string, Quorum> {
+export function buildBackupQuorums(
+  { config }: Facts,
+  people: People,
+  { name: wallet, state }: WalletFacts,
+): ReadonlyMap<string, Quorum> {
   const quorums = new Map<string, Quorum>();
   for (const [node, { backup }] of Object.entries(config.wallets[wallet]?.nodes ?? {})) {
     if (backup === undefined) continue;
-    const { drills = [], trial } = (isUnreadable(state) ? undefined : getLatestBackup(state.wallet, state.current, node)) ?? {};
+    const { drills = [], trial } =
+      (isUnreadable(state) ? undefined : getLatestBackup(state.wallet, state.current, node)) ?? {};
     quorums.set(node, {
       name: `the backup pieces of ${wallet}/${node}`,
       threshold: backup.threshold,
@@ -24,8 +39,12 @@ export function buildBackupQuorums({ config }: Facts, people: People, { name: wa
         person: people.identify(custodian.name),
         isGone: config.readiness.departures.some((departure) => isBackupCustodianExposed(departure, people, custodian)),
         proofs: [
-          ...(trial?.custodians.includes(custodian.name) === true ? [{ kind: 'trial-restore', time: trial.time } as const] : []),
-          ...drills.filter((one) => one.custodian === custodian.name).map(({ time }) => ({ kind: 'drill', time }) as const),
+          ...(trial?.custodians.includes(custodian.name) === true
+            ? [{ kind: 'trial-restore', time: trial.time } as const]
+            : []),
+          ...drills
+            .filter((one) => one.custodian === custodian.name)
+            .map(({ time }) => ({ kind: 'drill', time }) as const),
         ],
       })),
       drillCommand: `quorate shares drill BACKUP --as NAME --key FILE && quorate shares backup ${wallet} --node ${node}`,
@@ -35,11 +54,24 @@ export function buildBackupQuorums({ config }: Facts, people: People, { name: wa
   return quorums;
 }
 
-export function assessWallet(facts: Facts, people: People, wallet: WalletFacts, clusterAnswers: ReadonlyMap<string, ClusterAnswers>): Readonly<Record<Loss, Answer>> {
+export function assessWallet(
+  facts: Facts,
+  people: People,
+  wallet: WalletFacts,
+  clusterAnswers: ReadonlyMap<string, ClusterAnswers>,
+): Readonly<Record<Loss, Answer>> {
   const { name, state } = wallet;
   if (isUnreadable(state)) {
     const unknown = answerUnknown(state.problem, `quorate shares status ${name}`);
-    return { custodian: unknown, administrator: unknown, server: unknown, cluster: unknown, seal: unknown, node: unknown, region: unknown };
+    return {
+      custodian: unknown,
+      administrator: unknown,
+      server: unknown,
+      cluster: unknown,
+      seal: unknown,
+      node: unknown,
+      region: unknown,
+    };
   }
   const { policy } = facts;
   const quorums = buildBackupQuorums(facts, people, wallet);
@@ -49,35 +81,62 @@ export function assessWallet(facts: Facts, people: People, wallet: WalletFacts, 
   };
   const tolerances = assessLossTolerance(state.wallet, state.current, state.locations, { policy, canRestore });
   const survives = (...losses: readonly WalletLossTolerance['loss'][]): Answer => {
-    const answers = tolerances.filter(({ loss }) => losses.includes(loss)).map((one) => toAnswer(facts, state, quorums, one));
-    return requireAll([...new Set(answers.filter((one) => one.survives === 'yes').map(({ reason }) => reason))].join('; '), answers);
+    const answers = tolerances
+      .filter(({ loss }) => losses.includes(loss))
+      .map((one) => toAnswer(facts, state, quorums, one));
+    return requireAll(
+      [...new Set(answers.filter((one) => one.survives === 'yes').map(({ reason }) => reason))].join('; '),
+      answers,
+    );
   };
-  const clusters = [...new Set(Object.values(facts.config.wallets[name]?.nodes ?? {}).map(({ cluster }) => cluster))].flatMap((cluster) => clusterAnswers.get(cluster) ?? []);
+  const clusters = [
+    ...new Set(Object.values(facts.config.wallets[name]?.nodes ?? {}).map(({ cluster }) => cluster)),
+  ].flatMap((cluster) => clusterAnswers.get(cluster) ?? []);
   const cluster = survives('cluster');
   // A share that is already lost must be restorable, whichever loss comes next.
   const node = survives('disk', 'hsm');
   const hasLostShare = [...state.current.readable.values()].some(({ readable }) => !readable);
   const intact = hasLostShare ? [node] : [];
   const seals = clusters.map(({ losses }) => losses.seal).filter((answer) => answer.survives !== 'not applicable');
-  const sealsSurvive = requireAll("its clusters survive the loss of a seal's HSM or key service", [...seals, ...intact]);
-  const failover = requireAll('its clusters keep their Raft quorum', [...clusters.map((one) => one.failover), ...intact]);
+  const sealsSurvive = requireAll("its clusters survive the loss of a seal's HSM or key service", [
+    ...seals,
+    ...intact,
+  ]);
+  const failover = requireAll('its clusters keep their Raft quorum', [
+    ...clusters.map((one) => one.failover),
+    ...intact,
+  ]);
   return {
     custodian: requireAll('a threshold of proved custodians remains for each backup and each cluster', [
       ...[...quorums.values()].flatMap((quorum) => assessEachAbsence(quorum, policy)),
       ...clusters.map(({ losses }) => losses.custodian),
       ...intact,
     ]),
-    administrator: requireAll('from the recovery kit', [assessKit(facts), ...clusters.map(({ losses }) => losses.administrator), ...intact]),
+    administrator: requireAll('from the recovery kit', [
+      assessKit(facts),
+      ...clusters.map(({ losses }) => losses.administrator),
+      ...intact,
+    ]),
     server: isGap(failover) ? chooseBest(cluster, failover) : failover,
     cluster,
     // Several clusters may depend on one HSM or key service, and be lost together.
-    seal: seals.length === 0 ? answerNotApplicable('its clusters have Shamir seals') : seals.length === 1 ? chooseBest(sealsSurvive, cluster) : sealsSurvive,
+    seal:
+      seals.length === 0
+        ? answerNotApplicable('its clusters have Shamir seals')
+        : seals.length === 1
+          ? chooseBest(sealsSurvive, cluster)
+          : sealsSurvive,
     node,
     region: survives('region'),
   };
 }
 
-function toAnswer({ policy }: Facts, { wallet, current }: CommittedWallet, quorums: ReadonlyMap<string, Quorum>, tolerance: WalletLossTolerance): Answer {
+function toAnswer(
+  { policy }: Facts,
+  { wallet, current }: CommittedWallet,
+  quorums: ReadonlyMap<string, Quorum>,
+  tolerance: WalletLossTolerance,
+): Answer {
   const { survives, reason, next = `quorate shares status ${wallet.name}`, restoredNodes } = tolerance;
   if (survives === 'not applicable') return answerNotApplicable(reason);
   if (survives !== 'yes') return { survives, reason, evidence: [], next };
@@ -88,5 +147,8 @@ function toAnswer({ policy }: Facts, { wallet, current }: CommittedWallet, quoru
     const description = `backup of ${wallet.name}/${node}, epoch ${current.epoch}, read back by the node`;
     return [citeEvidence('backup', description, time, policy), ...assessQuorum(quorum, policy).evidence];
   });
-  return answerYes(reason, [citeLiveState(`the nodes' signed statements commit epoch ${current.epoch} of ${wallet.name}`, policy), ...backups]);
+  return answerYes(reason, [
+    citeLiveState(`the nodes' signed statements commit epoch ${current.epoch} of ${wallet.name}`, policy),
+    ...backups,
+  ]);
 }

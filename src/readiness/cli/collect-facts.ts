@@ -7,7 +7,14 @@ import { loadRoster } from '../../ceremony-protocol/roster/roster.ts';
 import { findUnfinishedKeyChangeCeremony } from '../../ceremony/engine/ceremony-history.ts';
 import { checkRecoveryKit } from '../../recovery-kit/check.ts';
 import { attemptRead } from '../facts/attempt.ts';
-import { type ClusterFacts, type Facts, isUnreadable, type KitFacts, type SealFacts, type SignerEntry } from '../facts/facts.ts';
+import {
+  type ClusterFacts,
+  type Facts,
+  isUnreadable,
+  type KitFacts,
+  type SealFacts,
+  type SignerEntry,
+} from '../facts/facts.ts';
 import { readCertificateExpiries, readCustodianKeys } from '../facts/read-file-expiries.ts';
 import { readCeremonyRecords } from '../facts/read-records.ts';
 import { readSignerEntries } from '../facts/read-signers.ts';
@@ -19,16 +26,24 @@ import { readWallet } from './read-wallet.ts';
 export async function requireConfig(context: CommandContext): Promise<Config> {
   const config = await context.config();
   if (config !== undefined) return config;
-  throw new QuorateError('usage', 'this command needs a quorate.yaml', { hint: 'Pass the file with --config, or create one with quorate adopt.' });
+  throw new QuorateError('usage', 'this command needs a quorate.yaml', {
+    hint: 'Pass the file with --config, or create one with quorate adopt.',
+  });
 }
 
 /**
  * Reads the files and servers of a whole installation, concurrently. Writes nothing.
  * @param pending a departure that quorate.yaml does not list yet.
  */
-export async function collectFacts(context: CommandContext, config: Config, pending?: Pick<Departure, 'kind' | 'name'>): Promise<Facts> {
+export async function collectFacts(
+  context: CommandContext,
+  config: Config,
+  pending?: Pick<Departure, 'kind' | 'name'>,
+): Promise<Facts> {
   const unchecked: string[] = [];
-  const readings = new Map(Object.keys(config.clusters).map((name) => [name, readLiveCluster(context, name, unchecked)]));
+  const readings = new Map(
+    Object.keys(config.clusters).map((name) => [name, readLiveCluster(context, name, unchecked)]),
+  );
   const departures = [...config.readiness.departures, ...(pending === undefined ? [] : [pending])];
   const sources = { context, config, clusters: readings, departures, unchecked };
   const readCluster = async ([name, cluster]: readonly [string, ClusterConfig]): Promise<ClusterFacts> => {
@@ -64,7 +79,11 @@ export async function collectFacts(context: CommandContext, config: Config, pend
   };
 }
 
-function readSeals({ records }: Config, cluster: string, { roster, namespaces }: ClusterConfig): Promise<readonly SealFacts[]> {
+function readSeals(
+  { records }: Config,
+  cluster: string,
+  { roster, namespaces }: ClusterConfig,
+): Promise<readonly SealFacts[]> {
   return Promise.all(
     [{ path: undefined, roster }, ...namespaces].map(async ({ path: namespace, roster: file }) => {
       const unfinished = await attemptRead(() => findUnfinishedKeyChangeCeremony(records, { cluster, namespace }));
@@ -86,6 +105,9 @@ async function readKit(config: Config): Promise<KitFacts | undefined> {
 }
 
 async function readSigners({ readiness }: Config): Promise<Facts['signers']> {
-  const read = async (file: string): Promise<[string, readonly SignerEntry[] | { readonly problem: string }]> => [file, await attemptRead(() => readSignerEntries(file))];
+  const read = async (file: string): Promise<[string, readonly SignerEntry[] | { readonly problem: string }]> => [
+    file,
+    await attemptRead(() => readSignerEntries(file)),
+  ];
   return new Map(await Promise.all(readiness.signers.map(read)));
 }

@@ -1,7 +1,12 @@
 import * as v from 'valibot';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { describePeerState, fetchPeerStatuses, isPeerUnsealed, type PeerStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
+import {
+  describePeerState,
+  fetchPeerStatuses,
+  isPeerUnsealed,
+  type PeerStatus,
+} from '../../ceremony-protocol/cluster/peer-status.ts';
 import { readAutopilotState } from '../../ceremony/rotation/raft-voters.ts';
 import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
@@ -11,7 +16,11 @@ import { type Expiry, isUnreadable, type LiveCluster, type Unreadable } from '..
 /** Short, so that a peer that hangs does not hold up the report. */
 const REQUEST_TIMEOUT_MS = 3000;
 
-const timestamp = v.pipe(v.string(), v.check((text) => !Number.isNaN(Date.parse(text))), v.transform((text) => new Date(text).toISOString()));
+const timestamp = v.pipe(
+  v.string(),
+  v.check((text) => !Number.isNaN(Date.parse(text))),
+  v.transform((text) => new Date(text).toISOString()),
+);
 const keyStatus = v.object({ term: v.number(), install_time: timestamp });
 const expiringToken = v.object({ expire_time: timestamp });
 const licenceStatus = v.object({ autoloaded: v.object({ expiration_time: timestamp }) });
@@ -24,7 +33,11 @@ export interface ClusterReading {
 }
 
 /** Reads a cluster's state from its peers, and logs in to the active node. Never waits for an election. */
-export async function readLiveCluster(context: CommandContext, name: string, unchecked: string[]): Promise<ClusterReading> {
+export async function readLiveCluster(
+  context: CommandContext,
+  name: string,
+  unchecked: string[],
+): Promise<ClusterReading> {
   const { signal } = context;
   const cluster = await attemptRead(() => context.cluster({ cluster: name }));
   if (isUnreadable(cluster)) return { live: cluster, session: cluster, expiries: [] };
@@ -43,10 +56,17 @@ export async function readLiveCluster(context: CommandContext, name: string, unc
           });
           return login.session;
         });
-  const read = async <T>(path: string, schema: v.GenericSchema<unknown, T>, namespace?: string): Promise<T | undefined> => {
+  const read = async <T>(
+    path: string,
+    schema: v.GenericSchema<unknown, T>,
+    namespace?: string,
+  ): Promise<T | undefined> => {
     if (isUnreadable(session)) return undefined;
     const scoped = namespace === undefined ? session : session.inNamespace(namespace);
-    const parsed = v.safeParse(schema, await attemptRead(() => scoped.read(path, { signal, timeout: REQUEST_TIMEOUT_MS })));
+    const parsed = v.safeParse(
+      schema,
+      await attemptRead(() => scoped.read(path, { signal, timeout: REQUEST_TIMEOUT_MS })),
+    );
     return parsed.success ? parsed.output : undefined;
   };
   const isEnterprise = active?.health?.enterprise === true;
@@ -60,16 +80,26 @@ export async function readLiveCluster(context: CommandContext, name: string, unc
   if (isEnterprise && licence === undefined)
     unchecked.push(`The expiry of the licence of ${name} is unknown: the token needs read on sys/license/status.`);
   const expiries = [
-    ...statuses.map(({ peer }) => ['certificate', `server certificate of ${name}/${peer.name}`, peer.certificateExpiry?.toISOString()] as const),
+    ...statuses.map(
+      ({ peer }) =>
+        ['certificate', `server certificate of ${name}/${peer.name}`, peer.certificateExpiry?.toISOString()] as const,
+    ),
     ['credential', `token for ${name}`, token?.expire_time] as const,
     ['licence', `licence of ${name}`, licence?.autoloaded.expiration_time] as const,
   ].flatMap(([kind, what, time]) => (time === undefined ? [] : [{ kind, name: what, time }]));
   const peers = statuses.map((status) => ({
     name: status.peer.name,
-    region: cluster.config?.peers.find((one) => one.name === status.peer.name)?.region ?? cluster.config?.region ?? name,
+    region:
+      cluster.config?.peers.find((one) => one.name === status.peer.name)?.region ?? cluster.config?.region ?? name,
     isServing: isPeerUnsealed(status) && status.seal?.clusterId === seal.clusterId,
   }));
-  const live = { seal, peers, hasActiveNode: active !== undefined, voters, keyring: keyring && { term: keyring.term, installed: keyring.install_time } };
+  const live = {
+    seal,
+    peers,
+    hasActiveNode: active !== undefined,
+    voters,
+    keyring: keyring && { term: keyring.term, installed: keyring.install_time },
+  };
   return { live, session, expiries };
 }
 

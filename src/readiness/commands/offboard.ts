@@ -33,9 +33,13 @@ export const command = defineCommand({
     const { output, cwd } = context;
     const request = parseRequest(name, values);
     const config = await requireConfig(context);
-    const present = await output.progress('reading the installation', () => collectFacts(context, config, request), { terminalOnly: true });
+    const present = await output.progress('reading the installation', () => collectFacts(context, config, request), {
+      terminalOnly: true,
+    });
     const known = new People(present);
-    const recorded = config.readiness.departures.findLast((one) => one.kind === request.kind && known.isSame(one.name, request.name));
+    const recorded = config.readiness.departures.findLast(
+      (one) => one.kind === request.kind && known.isSame(one.name, request.name),
+    );
     if (recorded !== undefined && request.isAdministrator && recorded.logins.length === 0)
       output.warn('--administrator has no effect on a recorded departure: delete its entry in quorate.yaml first');
     const departure = recorded ?? createDeparture(present, known, request);
@@ -44,7 +48,9 @@ export const command = defineCommand({
     const people = new People(facts);
     const holdings = listHoldings(facts, people, departure);
     const isWriting = values['dry-run'] !== true;
-    const scripts = renderReplacementScripts(facts, people, departure).filter(({ path }) => isWriting && !existsSync(path) && holdings.some(({ script }) => script === path));
+    const scripts = renderReplacementScripts(facts, people, departure).filter(
+      ({ path }) => isWriting && !existsSync(path) && holdings.some(({ script }) => script === path),
+    );
     if (isWriting && recorded === undefined) await recordDeparture(config, departure);
     for (const { path, text } of scripts) await writeNewFile(path, text);
     const unchecked = listUncheckedHoldings(facts, departure);
@@ -55,27 +61,35 @@ export const command = defineCommand({
         : isWriting
           ? `Recorded in ${configFile}: commit that file. quorate readiness fails until nothing is usable any more.`
           : 'Nothing was written.';
-    output.result({ ...departure, holdings, scripts: scripts.map(({ path, edits }) => ({ path, edits })), unchecked }, () => [
-      `${holdings.length === 0 ? 'Nothing that quorate can check is usable' : 'Still usable'}, although ${describeDeparture(departure)}${holdings.length === 0 ? '.' : ':'}`,
-      ...formatHoldings(holdings),
-      '',
-      'Check by hand:',
-      ...unchecked.flatMap((text) => wrapWithHangingIndent('  - ', text)),
-      ...(scripts.length === 0 ? [] : ['', 'Review these scripts:']),
-      ...scripts.flatMap(({ path, edits }) => [`  ${formatRelativePath(cwd, path)}`, ...edits.flatMap((edit) => wrapLines(edit, 80, '    '))]),
-      '',
-      ...wrapLines(state),
-    ]);
+    output.result(
+      { ...departure, holdings, scripts: scripts.map(({ path, edits }) => ({ path, edits })), unchecked },
+      () => [
+        `${holdings.length === 0 ? 'Nothing that quorate can check is usable' : 'Still usable'}, although ${describeDeparture(departure)}${holdings.length === 0 ? '.' : ':'}`,
+        ...formatHoldings(holdings),
+        '',
+        'Check by hand:',
+        ...unchecked.flatMap((text) => wrapWithHangingIndent('  - ', text)),
+        ...(scripts.length === 0 ? [] : ['', 'Review these scripts:']),
+        ...scripts.flatMap(({ path, edits }) => [
+          `  ${formatRelativePath(cwd, path)}`,
+          ...edits.flatMap((edit) => wrapLines(edit, 80, '    ')),
+        ]),
+        '',
+        ...wrapLines(state),
+      ],
+    );
     return holdings.length === 0 ? EXIT.done : EXIT.unverified;
   },
 });
 
 /** @throws QuorateError `usage`. */
 function parseRequest(text: string, { laptop = false, node = false, administrator = false }): DepartureRequest {
-  if (node && (laptop || administrator)) throw new QuorateError('usage', '--node cannot be combined with --laptop or --administrator');
+  if (node && (laptop || administrator))
+    throw new QuorateError('usage', '--node cannot be combined with --laptop or --administrator');
   const name = normalisePersonName(text.trim());
   if (mayContainSecret(name)) throw new QuorateError('usage', 'NAME looks like a share or a token, and is not shown');
-  if (!isValidPersonName(name) || name.length > 80) throw new QuorateError('usage', `invalid NAME: expected ${describeInvalidName(name)}`);
+  if (!isValidPersonName(name) || name.length > 80)
+    throw new QuorateError('usage', `invalid NAME: expected ${describeInvalidName(name)}`);
   return { kind: node ? 'node' : laptop ? 'laptop' : 'person', name, isAdministrator: administrator };
 }
 

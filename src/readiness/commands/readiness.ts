@@ -14,7 +14,10 @@ export const command = defineCommand({
   options: {
     details: { description: 'also show the evidence for each yes, and all pairs of people who reach a threshold' },
     output: { value: 'FILE', short: 'o', description: 'also write the report as an HTML page' },
-    metrics: { value: 'FILE', description: "also write Prometheus metrics, for the node exporter's textfile collector" },
+    metrics: {
+      value: 'FILE',
+      description: "also write Prometheus metrics, for the node exporter's textfile collector",
+    },
   },
   examples: [
     { command: 'quorate readiness', text: 'exit 5 for a no or an unknown that quorate.yaml does not accept' },
@@ -24,7 +27,9 @@ export const command = defineCommand({
   async run(context, values) {
     const { output, cwd } = context;
     const config = await requireConfig(context);
-    const facts = await output.progress('reading the evidence', () => collectFacts(context, config), { terminalOnly: true });
+    const facts = await output.progress('reading the evidence', () => collectFacts(context, config), {
+      terminalOnly: true,
+    });
     const report = buildReadinessReport(facts);
     output.result(report, () => formatReadinessReport(report, output.paint, values.details === true));
     if (values.output !== undefined) await replaceFile(resolve(cwd, values.output), renderReadinessPage(report));

@@ -16,7 +16,8 @@ export interface Unreadable {
   readonly problem: string;
 }
 
-export const isUnreadable = (value: object | undefined): value is Unreadable => value !== undefined && 'problem' in value;
+export const isUnreadable = (value: object | undefined): value is Unreadable =>
+  value !== undefined && 'problem' in value;
 
 export interface Facts {
   readonly config: Config;
@@ -80,7 +81,11 @@ export interface CeremonyRecord {
   readonly lines: readonly RecordLine[];
   readonly isComplete: boolean;
   /** The snapshots that the ceremony saved and that still exist. */
-  readonly snapshots: readonly { readonly path: string; readonly time: string; readonly manifest: SnapshotManifest | undefined }[];
+  readonly snapshots: readonly {
+    readonly path: string;
+    readonly time: string;
+    readonly manifest: SnapshotManifest | undefined;
+  }[];
 }
 
 export interface KitFacts extends StorageLocation {
@@ -103,9 +108,16 @@ export interface WalletFacts {
   readonly name: string;
   readonly state: CommittedWallet | UnknownWallet;
   /** The SecretIDs of the nodes that are lost, or whose reusable SecretIDs expire. */
-  readonly secretIds: ReadonlyMap<string, readonly { readonly accessor: string; readonly created: string }[] | Unreadable>;
+  readonly secretIds: ReadonlyMap<
+    string,
+    readonly { readonly accessor: string; readonly created: string }[] | Unreadable
+  >;
   /** The backups in the nodes' `copies` folders that this machine can read. Read only after a departure. */
-  readonly backups: readonly { readonly node: string; readonly folder: string; readonly custodians: readonly { readonly name: string; readonly pgp: string }[] }[];
+  readonly backups: readonly {
+    readonly node: string;
+    readonly folder: string;
+    readonly custodians: readonly { readonly name: string; readonly pgp: string }[];
+  }[];
 }
 
 export interface UnknownWallet extends Unreadable {

@@ -13,23 +13,32 @@ export async function readCertificateExpiries({ clusters, wallets }: Config, unc
   const add = (name: string, bytes: Uint8Array): void => {
     for (const pem of extractCertificates(bytes)) {
       try {
-        const { subject = '', validToDate } = new X509Certificate(pem);
+        const { subject, validToDate } = new X509Certificate(pem);
         const [, commonName] = /^CN=(.*)$/m.exec(subject) ?? [];
-        expiries.push({ kind: 'certificate', name: commonName === undefined ? name : `${name} (${commonName})`, time: validToDate.toISOString() });
+        expiries.push({
+          kind: 'certificate',
+          name: commonName === undefined ? name : `${name} (${commonName})`,
+          time: validToDate.toISOString(),
+        });
       } catch {
         unchecked.push(`The expiry of the ${name} is unknown: the certificate is invalid.`);
       }
     }
   };
   for (const [cluster, { ca, auth, 'client-certificate': client }] of Object.entries(clusters)) {
-    const files = { 'CA': ca, 'client certificate': client, 'login certificate': auth.method === 'cert' ? auth.certificate : undefined };
+    const files = {
+      'CA': ca,
+      'client certificate': client,
+      'login certificate': auth.method === 'cert' ? auth.certificate : undefined,
+    };
     for (const [role, path] of Object.entries(files)) {
       if (path === undefined) continue;
       const failure = await attemptRead(async () => {
         for (const file of await listFiles(path)) add(`${role} of ${cluster}`, await readFileWithLimit(file));
         return undefined;
       });
-      if (failure !== undefined) unchecked.push(`The expiry of the ${role} of ${cluster} is unknown: ${failure.problem}.`);
+      if (failure !== undefined)
+        unchecked.push(`The expiry of the ${role} of ${cluster} is unknown: ${failure.problem}.`);
     }
   }
   for (const [wallet, { nodes }] of Object.entries(wallets)) {
@@ -60,7 +69,10 @@ export async function readCustodianKeys(
   if (owners.size === 0) return { expiries, keyFiles };
   const { readPublicKeyExpiry } = await import('../../core/openpgp/keys.ts');
   const folderFiles = await listFiles(join(config.folder, 'keys')).catch(() => []);
-  for (const file of new Set([...backupCustodians.map(({ pgp }) => resolve(config.folder, pgp.file)), ...folderFiles])) {
+  for (const file of new Set([
+    ...backupCustodians.map(({ pgp }) => resolve(config.folder, pgp.file)),
+    ...folderFiles,
+  ])) {
     const key = await attemptRead(async () => {
       const bytes = await readFileWithLimit(file);
       // The folder may also hold private keys.
@@ -73,7 +85,9 @@ export async function readCustodianKeys(
   }
   const missing = new Set([...owners].filter(([fingerprint]) => !keyFiles.has(fingerprint)).map(([, name]) => name));
   if (missing.size > 0)
-    unchecked.push(`The expiry of the OpenPGP keys of ${[...missing].join(', ')} is unknown: put the public keys into keys/ beside quorate.yaml.`);
+    unchecked.push(
+      `The expiry of the OpenPGP keys of ${[...missing].join(', ')} is unknown: put the public keys into keys/ beside quorate.yaml.`,
+    );
   return { expiries, keyFiles };
 }
 

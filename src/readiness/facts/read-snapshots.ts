@@ -12,7 +12,8 @@ export async function readSnapshotFolder(cluster: string, location: StorageLocat
   const saved = await attemptRead(() => listSnapshots(cluster, location.folder));
   if (isUnreadable(saved)) return { ...location, saved: [], newest: saved };
   const [first] = saved;
-  const newest = first && (await attemptRead(async () => ({ ...first, hsmTokens: (await loadSnapshot(first.path)).hsmTokens })));
+  const newest =
+    first && (await attemptRead(async () => ({ ...first, hsmTokens: (await loadSnapshot(first.path)).hsmTokens })));
   return { ...location, saved, newest };
 }
 

@@ -6,9 +6,18 @@ import { describeBackupCustodian, describeHolder, type People } from '../answers
 /* After the loss of a laptop, its owner may hold shares again: new ones, encrypted to new keys. */
 
 /** Reports whether a share in a seal's roster is in the hands of a person who has left, or on a lost laptop. */
-export function isShareExposed(departure: Departure, people: People, seal: string, { generation }: Roster, entry: RosterEntry): boolean {
+export function isShareExposed(
+  departure: Departure,
+  people: People,
+  seal: string,
+  { generation }: Roster,
+  entry: RosterEntry,
+): boolean {
   if (describeHolder(entry).keys.some((key) => departure.keys.includes(key))) return true;
-  return people.isSubjectOf(departure, entry.holder) && (departure.kind === 'person' || generation <= (departure.generations[seal] ?? 0));
+  return (
+    people.isSubjectOf(departure, entry.holder) &&
+    (departure.kind === 'person' || generation <= (departure.generations[seal] ?? 0))
+  );
 }
 
 export function isBackupCustodianExposed(departure: Departure, people: People, custodian: BackupCustodian): boolean {

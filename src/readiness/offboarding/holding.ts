@@ -2,7 +2,16 @@ import type { Loss } from '../../config/readiness.ts';
 
 /** A key, credential or copy that a departed person or a lost machine can still use. */
 export interface Holding {
-  readonly kind: 'share' | 'snapshot' | 'backup-piece' | 'backup' | 'signer' | 'secret-id' | 'ticket' | 'signing-key' | 'key-share';
+  readonly kind:
+    | 'share'
+    | 'snapshot'
+    | 'backup-piece'
+    | 'backup'
+    | 'signer'
+    | 'secret-id'
+    | 'ticket'
+    | 'signing-key'
+    | 'key-share';
   readonly description: string;
   /** The command or edit that ends the holding. */
   readonly next: string;

@@ -3,7 +3,10 @@ import { type Facts, isUnreadable } from '../facts/facts.ts';
 import type { Holding } from './holding.ts';
 
 /** Lists the keys and credentials on a node's lost machine that still work, in the order of their replacement. */
-export function listNodeHoldings({ config, wallets }: Facts, { name: node, keys, epochs, time }: Departure): readonly Holding[] {
+export function listNodeHoldings(
+  { config, wallets }: Facts,
+  { name: node, keys, epochs, time }: Departure,
+): readonly Holding[] {
   return wallets.flatMap(({ name: wallet, state, secretIds }) => {
     const settings = config.wallets[wallet]?.nodes[node];
     const epoch = epochs[wallet];
@@ -12,14 +15,33 @@ export function listNodeHoldings({ config, wallets }: Facts, { name: node, keys,
     const target = `${wallet} --node ${node}`;
     const holdings: Holding[] = [];
     const listed = secretIds.get(node) ?? [];
-    const old = isUnreadable(listed) ? [`unknown, because ${listed.problem}`] : listed.filter(({ created }) => Date.parse(created) <= Date.parse(time)).map(({ accessor }) => `accessor ${accessor}`);
+    const old = isUnreadable(listed)
+      ? [`unknown, because ${listed.problem}`]
+      : listed
+          .filter(({ created }) => Date.parse(created) <= Date.parse(time))
+          .map(({ accessor }) => `accessor ${accessor}`);
     if (old.length > 0)
-      holdings.push({ kind: 'secret-id', description: `SecretIDs of ${wallet}/${node}: ${old.join(', ')}`, next: `quorate shares setup ${target} --secret-ids DIR --destroy-old`, affects });
+      holdings.push({
+        kind: 'secret-id',
+        description: `SecretIDs of ${wallet}/${node}: ${old.join(', ')}`,
+        next: `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
+        affects,
+      });
     if (keys.includes(settings['signing-key']))
-      holdings.push({ kind: 'signing-key', description: `the signing key of ${wallet}/${node}`, next: `quorate shares replace-key ${target} --key NEW_KEY`, affects });
+      holdings.push({
+        kind: 'signing-key',
+        description: `the signing key of ${wallet}/${node}`,
+        next: `quorate shares replace-key ${target} --key NEW_KEY`,
+        affects,
+      });
     if (isUnreadable(state) || state.oldestKeptEpoch <= epoch) {
       const description = `the key share of ${wallet}/${node} in epoch ${epoch}, which works until the wallet is refreshed and that epoch is retired`;
-      holdings.push({ kind: 'key-share', description, next: `quorate shares restore ${target} --backup DIR # then refresh the shares`, affects });
+      holdings.push({
+        kind: 'key-share',
+        description,
+        next: `quorate shares restore ${target} --backup DIR # then refresh the shares`,
+        affects,
+      });
     }
     return holdings;
   });

@@ -1,18 +1,18 @@
-import { join } from 'node:path';
 import type { Departure } from '../../config/readiness.ts';
-import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
 import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../ceremony-protocol/tickets/custodian-token-role.ts';
 import { TICKET_CHECK } from '../../ceremony/remote/auto-issue-custodian-tokens.ts';
 import type { SnapshotManifest } from '../../ceremony/snapshot/manifest.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
-import { formatUtcMinute } from '../../core/text-layout.ts';
+import { formatUtcMinute, formatCount } from '../../core/text-layout.ts';
 import { filterRecordLines, findRecordedChecks } from '../../record/events.ts';
 import type { People } from '../answers/people.ts';
-import { getRotationKind, listSealRecords } from '../answers/seal-quorum.ts';
+import { listSealRecords } from '../answers/seal-quorum.ts';
 import { type ClusterFacts, type Facts, isUnreadable, type SealFacts } from '../facts/facts.ts';
 import { isBackupCustodianExposed, isShareExposed } from './exposure.ts';
 import type { Holding } from './holding.ts';
 import { getLoginScriptPath, getRotationScriptPath } from './script-paths.ts';
+import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
+import { CEREMONY_LOGIN_REPLACED_CHECK } from '../../ceremony/plan/replace-secret-id.ts';
 
 /** Lists all that a person, or the thief of their laptop, can still use, in the order of replacement. */
 export function listPersonHoldings(facts: Facts, people: People, departure: Departure): readonly Holding[] {
@@ -28,24 +28,38 @@ export function listPersonHoldings(facts: Facts, people: People, departure: Depa
   ];
 }
 
-const runScript = (script: string): Pick<Holding, 'next' | 'script'> => ({ next: `quorate ceremony run ${quoteShellWord(script)}`, script });
+const runScript = (script: string): Pick<Holding, 'next' | 'script'> => ({
+  next: `quorate ceremony run ${quoteShellWord(script)}`,
+  script,
+});
 
 function listTickets({ records, policy }: Facts, people: People, departure: Departure): readonly Holding[] {
   // A ceremony revokes its tickets when it completes.
-  return records.filter(({ isComplete }) => !isComplete).flatMap(({ opened, lines }) =>
-    findRecordedChecks(lines, TICKET_CHECK).flatMap(({ time, facts = {} }): Holding[] => {
-      const expiry = new Date(Date.parse(time) + CUSTODIAN_TOKEN_TTL_SECONDS * 1000);
-      if (expiry < policy.now || !people.isSubjectOf(departure, String(facts['holder']))) return [];
-      const description = `a ticket for the ceremony ${opened.id}, listed until it expires at ${formatUtcMinute(expiry.toISOString())} UTC`;
-      return [{ kind: 'ticket', description, next: `${getVaultCliName()} token revoke -accessor ${quoteShellWord(String(facts['accessor']))}`, affects: { kind: 'cluster', name: opened.cluster, loss: 'custodian' } }];
-    }),
-  );
+  return records
+    .filter(({ isComplete }) => !isComplete)
+    .flatMap(({ opened, lines }) =>
+      findRecordedChecks(lines, TICKET_CHECK).flatMap(({ time, facts = {} }): Holding[] => {
+        const expiry = new Date(Date.parse(time) + CUSTODIAN_TOKEN_TTL_SECONDS * 1000);
+        if (expiry < policy.now || !people.isSubjectOf(departure, String(facts['holder']))) return [];
+        const description = `a ticket for the ceremony ${opened.id}, listed until it expires at ${formatUtcMinute(expiry.toISOString())} UTC`;
+        return [
+          {
+            kind: 'ticket',
+            description,
+            next: `${getVaultCliName()} token revoke -accessor ${quoteShellWord(String(facts['accessor']))}`,
+            affects: { kind: 'cluster', name: opened.cluster, loss: 'custodian' },
+          },
+        ];
+      }),
+    );
 }
 
 function listLogins(facts: Facts, departure: Departure): readonly Holding[] {
   const isReplaced = (cluster: string): boolean =>
     listSealRecords(facts, cluster).some(({ lines }) =>
-      findRecordedChecks(lines, CEREMONY_LOGIN_REPLACED_CHECK).some(({ ok, time }) => ok && Date.parse(time) > Date.parse(departure.time)),
+      findRecordedChecks(lines, CEREMONY_LOGIN_REPLACED_CHECK).some(
+        ({ ok, time }) => ok && Date.parse(time) > Date.parse(departure.time),
+      ),
     );
   return departure.logins
     .filter((cluster) => Object.hasOwn(facts.config.clusters, cluster) && !isReplaced(cluster))
@@ -57,11 +71,19 @@ function listLogins(facts: Facts, departure: Departure): readonly Holding[] {
     }));
 }
 
-function listShares({ config }: Facts, people: People, departure: Departure, cluster: string, { name, roster }: SealFacts): readonly Holding[] {
+function listShares(
+  { config }: Facts,
+  people: People,
+  departure: Departure,
+  cluster: string,
+  { name, roster }: SealFacts,
+): readonly Holding[] {
   const affects = { kind: 'cluster', name: cluster, loss: 'custodian' } as const;
   if (roster === undefined || isUnreadable(roster)) {
     const description = `a share of ${name}, unless its roster shows otherwise`;
-    return departure.generations[name] === undefined ? [] : [{ kind: 'share', description, next: `restore the roster of ${name}`, affects }];
+    return departure.generations[name] === undefined
+      ? []
+      : [{ kind: 'share', description, next: `restore the roster of ${name}`, affects }];
   }
   if (!roster.shares.some((entry) => isShareExposed(departure, people, name, roster, entry))) return [];
   const description = `${roster.seal === 'recovery' ? 'a recovery' : 'an unseal'} key share of ${name}, generation ${roster.generation}`;
@@ -69,14 +91,22 @@ function listShares({ config }: Facts, people: People, departure: Departure, clu
 }
 
 /** A rotation replaces the shares in the cluster, but not in earlier snapshots. */
-function listSnapshots(facts: Facts, people: People, departure: Departure, { name, snapshots }: ClusterFacts): readonly Holding[] {
+function listSnapshots(
+  facts: Facts,
+  people: People,
+  departure: Departure,
+  { name, snapshots }: ClusterFacts,
+): readonly Holding[] {
   const exposedGeneration = departure.generations[name];
   if (exposedGeneration === undefined) return [];
   const records = listSealRecords(facts, name);
-  const replacement = records.flatMap(({ lines }) => filterRecordLines(lines, 'roster')).find(({ generation }) => generation > exposedGeneration);
+  const replacement = records
+    .flatMap(({ lines }) => filterRecordLines(lines, 'roster'))
+    .find(({ generation }) => generation > exposedGeneration);
   const opens = (time: string, manifest: SnapshotManifest | undefined): boolean => {
     const roster = manifest?.['roster-in-doubt'] === true ? undefined : manifest?.roster;
-    if (roster !== undefined) return roster.shares.some((entry) => isShareExposed(departure, people, name, roster, entry));
+    if (roster !== undefined)
+      return roster.shares.some((entry) => isShareExposed(departure, people, name, roster, entry));
     return replacement === undefined || Date.parse(time) < Date.parse(replacement.time);
   };
   const affects = { kind: 'cluster', name, loss: 'custodian' } as const;
@@ -86,14 +116,29 @@ function listSnapshots(facts: Facts, people: People, departure: Departure, { nam
     return [{ kind: 'snapshot', description, next: `rm ${paths.map(quoteShellWord).join(' ')}`, affects }];
   };
   const listed = new Set(snapshots.flatMap(({ saved }) => saved.map(({ path }) => path)));
-  const ofCeremonies = records.flatMap((record) => record.snapshots).filter(({ path, time, manifest }) => !listed.has(path) && opens(time, manifest));
+  const ofCeremonies = records
+    .flatMap((record) => record.snapshots)
+    .filter(({ path, time, manifest }) => !listed.has(path) && opens(time, manifest));
   return [
     ...snapshots.flatMap(({ folder, saved, newest }): Holding[] =>
       saved.length === 0 && isUnreadable(newest)
-        ? [{ kind: 'snapshot', description: `any old snapshots in ${folder}: ${newest.problem}`, next: `make ${folder} readable`, affects }]
-        : describe(saved.filter(({ manifest }) => opens(manifest.taken, manifest)).map(({ path }) => path), `in ${folder}`),
+        ? [
+            {
+              kind: 'snapshot',
+              description: `any old snapshots in ${folder}: ${newest.problem}`,
+              next: `make ${folder} readable`,
+              affects,
+            },
+          ]
+        : describe(
+            saved.filter(({ manifest }) => opens(manifest.taken, manifest)).map(({ path }) => path),
+            `in ${folder}`,
+          ),
     ),
-    ...describe(ofCeremonies.map(({ path }) => path), 'from ceremonies'),
+    ...describe(
+      ofCeremonies.map(({ path }) => path),
+      'from ceremonies',
+    ),
   ];
 }
 
@@ -103,10 +148,16 @@ function listBackupHoldings({ config, wallets }: Facts, people: People, departur
       const affects = { kind: 'wallet', name: wallet, loss: 'custodian' } as const;
       const name = `${wallet}/${node}`;
       const holdings: Holding[] = [];
-      const isListed = backup?.custodians.some((custodian) => isBackupCustodianExposed(departure, people, custodian)) === true;
+      const isListed =
+        backup?.custodians.some((custodian) => isBackupCustodianExposed(departure, people, custodian)) === true;
       if (isListed) {
         const next = `replace the entry under wallets.${wallet}.nodes.${node}.backup.custodians, then: quorate shares backup ${wallet} --node ${node}`;
-        holdings.push({ kind: 'backup-piece', description: `a piece of the passphrase of each new backup of ${name}`, next, affects });
+        holdings.push({
+          kind: 'backup-piece',
+          description: `a piece of the passphrase of each new backup of ${name}`,
+          next,
+          affects,
+        });
       }
       const exposedEpoch = departure.epochs[name];
       if (exposedEpoch === undefined) return holdings;
@@ -115,11 +166,25 @@ function listBackupHoldings({ config, wallets }: Facts, people: People, departur
         isListed ||
         isUnreadable(state) ||
         state.current.epoch <= exposedEpoch ||
-        (state.current.backups.get(node) ?? []).some(({ custodians }) => custodians !== state.wallet.backups?.get(node));
+        (state.current.backups.get(node) ?? []).some(
+          ({ custodians }) => custodians !== state.wallet.backups?.get(node),
+        );
       if (isCurrentShareExposed)
-        holdings.push({ kind: 'key-share', description: `a piece of the passphrase of a backup of the current key share of ${name}`, next: `quorate shares refresh ${wallet} --next # while the MPC program refreshes the shares`, affects });
+        holdings.push({
+          kind: 'key-share',
+          description: `a piece of the passphrase of a backup of the current key share of ${name}`,
+          next: `quorate shares refresh ${wallet} --next # while the MPC program refreshes the shares`,
+          affects,
+        });
       const folders = backups
-        .filter((one) => one.node === node && one.custodians.some(({ name: owner, pgp }) => departure.keys.includes(pgp) || (departure.kind === 'person' && people.isSubjectOf(departure, owner))))
+        .filter(
+          (one) =>
+            one.node === node &&
+            one.custodians.some(
+              ({ name: owner, pgp }) =>
+                departure.keys.includes(pgp) || (departure.kind === 'person' && people.isSubjectOf(departure, owner)),
+            ),
+        )
         .map(({ folder }) => folder);
       if (folders.length > 0) {
         const description = `${formatCount(folders.length, 'backup', 'backups')} of ${name} that the old piece helps to decrypt; delete only after a later epoch's backup has passed its drills`;
@@ -134,10 +199,21 @@ function listBackupHoldings({ config, wallets }: Facts, people: People, departur
 function listSignerEntries({ signers, policy }: Facts, people: People, departure: Departure): readonly Holding[] {
   const end = `${departure.time.replaceAll(/\D/g, '').slice(0, 12)}Z`;
   return [...signers].flatMap(([file, entries]): Holding[] => {
-    if (isUnreadable(entries)) return [{ kind: 'signer', description: `any entries in ${file}: ${entries.problem}`, next: `make ${file} readable` }];
+    if (isUnreadable(entries))
+      return [
+        { kind: 'signer', description: `any entries in ${file}: ${entries.problem}`, next: `make ${file} readable` },
+      ];
     return entries
       .filter(({ validBeforeMs = Infinity }) => validBeforeMs > policy.now.getTime())
-      .filter(({ fingerprint, principals }) => departure.keys.includes(fingerprint) || (departure.kind === 'person' && principals.some((one) => people.isSubjectOf(departure, one))))
-      .map(({ line }) => ({ kind: 'signer', description: `the signer entry in line ${line} of ${file}`, next: `add the option valid-before="${end}" to that line` }));
+      .filter(
+        ({ fingerprint, principals }) =>
+          departure.keys.includes(fingerprint) ||
+          (departure.kind === 'person' && principals.some((one) => people.isSubjectOf(departure, one))),
+      )
+      .map(({ line }) => ({
+        kind: 'signer',
+        description: `the signer entry in line ${line} of ${file}`,
+        next: `add the option valid-before="${end}" to that line`,
+      }));
   });
 }

@@ -18,7 +18,11 @@ export interface ReplacementScript {
 }
 
 /** Renders the ceremony scripts that replace a departure's shares and ceremony credentials. */
-export function renderReplacementScripts(facts: Facts, people: People, departure: Departure): readonly ReplacementScript[] {
+export function renderReplacementScripts(
+  facts: Facts,
+  people: People,
+  departure: Departure,
+): readonly ReplacementScript[] {
   const { config } = facts;
   const logins = departure.logins.flatMap((cluster) => {
     const text = renderReplaceCeremonyLoginScript(config, cluster);
@@ -27,10 +31,13 @@ export function renderReplacementScripts(facts: Facts, people: People, departure
   const rotations = facts.clusters.flatMap(({ name: cluster, seals }) =>
     seals.flatMap(({ name, namespace, roster }) => {
       if (roster === undefined || isUnreadable(roster)) return [];
-      const isExposedBy = (one: Departure, entry: RosterEntry): boolean => isShareExposed(one, people, name, roster, entry);
+      const isExposedBy = (one: Departure, entry: RosterEntry): boolean =>
+        isShareExposed(one, people, name, roster, entry);
       if (!roster.shares.some((entry) => isExposedBy(departure, entry))) return [];
       // One rotation settles all open departures.
-      const remaining = roster.shares.filter((entry) => !config.readiness.departures.some((one) => isExposedBy(one, entry)));
+      const remaining = roster.shares.filter(
+        (entry) => !config.readiness.departures.some((one) => isExposedBy(one, entry)),
+      );
       const edits = listEdits(facts, roster, remaining);
       const script = {
         ceremony: getRotationKind(roster),
@@ -41,7 +48,11 @@ export function renderReplacementScripts(facts: Facts, people: People, departure
         threshold: roster.threshold,
         custodians: remaining.map((entry) => describeCustodian(facts, entry)),
       };
-      const comment = ['Issues new shares to the remaining custodians. To add a successor, or a custodian with a new key,', 'add an entry under custodians and raise shares.', ...edits].join('\n');
+      const comment = [
+        'Issues new shares to the remaining custodians. To add a successor, or a custodian with a new key,',
+        'add an entry under custodians and raise shares.',
+        ...edits,
+      ].join('\n');
       return { path: getRotationScriptPath(config, departure, name), text: renderYaml(script, { comment }), edits };
     }),
   );
@@ -54,11 +65,19 @@ function describeCustodian({ config, keyFiles }: Facts, { holder, pgp, ssh }: Ro
   return { name: holder, pgp: { file, fingerprint: pgp ?? 'FINGERPRINT' }, ssh: ssh && { fingerprint: ssh } };
 }
 
-function listEdits({ keyFiles }: Facts, { threshold, unlisted = 0 }: Roster, remaining: readonly RosterEntry[]): readonly string[] {
+function listEdits(
+  { keyFiles }: Facts,
+  { threshold, unlisted = 0 }: Roster,
+  remaining: readonly RosterEntry[],
+): readonly string[] {
   const withoutKey = remaining.filter(({ pgp }) => !keyFiles.has(pgp ?? '')).map(({ holder }) => holder);
   return [
-    ...(remaining.length > threshold ? [] : [`Add a custodian: ${remaining.length} remain, and the threshold is ${threshold}.`]),
+    ...(remaining.length > threshold
+      ? []
+      : [`Add a custodian: ${remaining.length} remain, and the threshold is ${threshold}.`]),
     ...(withoutKey.length === 0 ? [] : [`Add the OpenPGP keys of ${withoutKey.join(', ')}.`]),
-    ...(unlisted === 0 ? [] : [`Add the custodians who are not in the roster (${unlisted}), or they get no new share.`]),
+    ...(unlisted === 0
+      ? []
+      : [`Add the custodians who are not in the roster (${unlisted}), or they get no new share.`]),
   ];
 }

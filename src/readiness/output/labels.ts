@@ -33,7 +33,9 @@ export function formatVerdict({ survives, accepted }: LossAnswer): string {
 }
 
 export function summariseReport({ subjects, departures, ready }: ReadinessReport): string {
-  const answers = subjects.flatMap((subject) => subject.answers).filter(({ survives }) => survives !== 'not applicable');
+  const answers = subjects
+    .flatMap((subject) => subject.answers)
+    .filter(({ survives }) => survives !== 'not applicable');
   const count = (predicate: (answer: LossAnswer) => boolean): number => answers.filter(predicate).length;
   const counts = {
     yes: count(({ survives }) => survives === 'yes'),

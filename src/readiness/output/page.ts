@@ -1,5 +1,14 @@
 import { LOSSES } from '../../config/readiness.ts';
-import { type Html, type HtmlContent, renderHtmlCode, renderHtmlPage, renderHtmlSection, renderHtmlTable, renderNoWrapHtmlSpan, safeHtml } from '../../core/html.ts';
+import {
+  type Html,
+  type HtmlContent,
+  renderHtmlCode,
+  renderHtmlPage,
+  renderHtmlSection,
+  renderHtmlTable,
+  renderNoWrapHtmlSpan,
+  safeHtml,
+} from '../../core/html.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 import { describeDeparture } from '../offboarding/holdings.ts';
 import { isOpenGap, type LossAnswer, type ReadinessReport, type SubjectReport } from '../report.ts';
@@ -37,7 +46,11 @@ ul { margin: 0; padding-left: 1.1rem; }
 export function renderReadinessPage(report: ReadinessReport): string {
   const { time, ready, subjects, departures, people, keys, unchecked } = report;
   const holdings = departures.flatMap((departure) =>
-    departure.holdings.map(({ description, next }) => [describeDeparture(departure), description, renderHtmlCode(next)]),
+    departure.holdings.map(({ description, next }) => [
+      describeDeparture(departure),
+      description,
+      renderHtmlCode(next),
+    ]),
   );
   const body = safeHtml`<h1>Recovery readiness</h1>
     <p class="soft">${formatUtcMinute(time)} UTC. This page contains no secrets.</p>
@@ -49,18 +62,35 @@ export function renderReadinessPage(report: ReadinessReport): string {
     ${renderTableSection(
       'People',
       ['person', 'holds one of', 'reaches alone', 'reaches with one other', 'blocks if absent'],
-      people.map((one) => [one.name, renderList(one.holds), renderList(one.reachesAlone), renderList(one.reachesWithOne.map(describePartners)), renderList(one.blocks)]),
+      people.map((one) => [
+        one.name,
+        renderList(one.holds),
+        renderList(one.reachesAlone),
+        renderList(one.reachesWithOne.map(describePartners)),
+        renderList(one.blocks),
+      ]),
     )}
     ${renderTableSection(
       'Keys',
       ['key', 'purpose', 'location', 'holders', 'version', 'last rotation'],
-      keys.map((key) => [key.name, key.purpose, key.location, key.holders.join(', '), renderNoWrapHtmlSpan(key.version ?? undefined), renderNoWrapHtmlSpan(key.lastRotation?.slice(0, 10) ?? 'unknown')]),
+      keys.map((key) => [
+        key.name,
+        key.purpose,
+        key.location,
+        key.holders.join(', '),
+        renderNoWrapHtmlSpan(key.version ?? undefined),
+        renderNoWrapHtmlSpan(key.lastRotation?.slice(0, 10) ?? 'unknown'),
+      ]),
     )}
     ${renderHtmlSection('Not checked', renderList(unchecked))}`;
   return renderHtmlPage(`Recovery readiness, ${time.slice(0, 10)}`, body, STYLE);
 }
 
-function renderTableSection(title: string, columns: readonly string[], rows: readonly (readonly HtmlContent[])[]): Html | undefined {
+function renderTableSection(
+  title: string,
+  columns: readonly string[],
+  rows: readonly (readonly HtmlContent[])[],
+): Html | undefined {
   return renderHtmlSection(title, rows.length === 0 ? undefined : renderHtmlTable(columns, rows));
 }
 
@@ -69,7 +99,8 @@ function renderList(items: readonly HtmlContent[]): Html | undefined {
 }
 
 function renderVerdict(answer: LossAnswer): Html {
-  const style = answer.survives === 'yes' ? 'good' : !isOpenGap(answer) ? 'soft' : answer.survives === 'no' ? 'no' : 'gap';
+  const style =
+    answer.survives === 'yes' ? 'good' : !isOpenGap(answer) ? 'soft' : answer.survives === 'no' ? 'no' : 'gap';
   return safeHtml`<span class="${style}">${formatVerdict(answer)}</span>`;
 }
 
@@ -87,14 +118,16 @@ function renderMatrix(subjects: readonly SubjectReport[]): Html {
 }
 
 function renderAnswers({ kind, name, answers }: SubjectReport): Html {
-  const rows = answers.filter(({ survives }) => survives !== 'not applicable').map((answer) => {
-    const { loss, reason, evidence, next, accepted } = answer;
-    const details = safeHtml`${reason}
+  const rows = answers
+    .filter(({ survives }) => survives !== 'not applicable')
+    .map((answer) => {
+      const { loss, reason, evidence, next, accepted } = answer;
+      const details = safeHtml`${reason}
       ${renderList(evidence.map(({ description, time }) => safeHtml`${renderNoWrapHtmlSpan(time.slice(0, 10))}: ${description}`))}
       ${accepted && safeHtml`<p>Accepted${accepted.until && ` until ${accepted.until}`}: ${accepted.reason}</p>`}
       ${next && safeHtml`<p>Next: ${renderHtmlCode(next)}</p>`}`;
-    return [LOSS_DESCRIPTIONS[loss], renderVerdict(answer), details];
-  });
+      return [LOSS_DESCRIPTIONS[loss], renderVerdict(answer), details];
+    });
   return safeHtml`<h3 id="${kind}-${name}">${kind} ${name}</h3>
     <div class="answers">${renderHtmlTable(['loss', 'survives', 'reason and evidence'], rows)}</div>`;
 }

@@ -4,7 +4,7 @@ import { REQUEST_KINDS } from '../baseline/request-kinds.ts';
 import type { Alert, AlertSeverity } from '../finding.ts';
 import type { FindingReporter, WatchRule } from '../rule.ts';
 import { isCanaryRequest } from '../watcher.ts';
-import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from './prometheus-format.ts';
+import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from '../../core/prometheus-format.ts';
 
 const SEVERITIES: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
 /** Computing the baselines of thousands of identities is slow, and they change only once a day. */

@@ -3,13 +3,13 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { UsageBaseline } from '../../../src/watch/baseline/baseline.ts';
 import type { Alert } from '../../../src/watch/finding.ts';
-import { formatPrometheusMetrics } from '../../../src/watch/metrics/prometheus-format.ts';
 import { WatchMetrics } from '../../../src/watch/metrics/metrics.ts';
 import { type MetricsServer, parseMetricsAddress, serveMetrics } from '../../../src/watch/metrics/serve.ts';
 import { CANARY_PATH_PREFIX, AuditLogWatcher } from '../../../src/watch/watcher.ts';
 import { readTracked } from '../../structure/source-tree.ts';
 import { codeOf } from '../../support/errors.ts';
 import { sampled } from '../samples.ts';
+import { formatPrometheusMetrics } from '../../../src/core/prometheus-format.ts';
 
 const NOW = Date.UTC(2026, 11, 20, 12);
 const alert: Alert = {

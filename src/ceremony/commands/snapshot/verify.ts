@@ -25,7 +25,8 @@ const openOptions = {
     description: 'pass this environment variable to the seal, such as VAULT_TOKEN',
   },
   'spare-seal': {
-    description: "record that --seal-config reaches a spare copy of the seal's key, not the servers' HSM or key service",
+    description:
+      "record that --seal-config reaches a spare copy of the seal's key, not the servers' HSM or key service",
   },
   ...localCeremonyOptions,
 } as const;
