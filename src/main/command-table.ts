@@ -93,6 +93,11 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       },
     },
   },
+  'kit': {
+    group: 'Operate a cluster',
+    summary: 'Write or check the recovery kit to keep off site',
+    load: () => import('../recovery-kit/commands/kit.ts'),
+  },
   'recover': {
     group: 'Operate a cluster',
     summary: 'Restore a sealed cluster after a failed rotation',

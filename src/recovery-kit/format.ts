@@ -33,7 +33,7 @@ const indexSchema = v.object({
 export type KitIndex = v.InferOutput<typeof indexSchema>;
 
 /** The content of a kit's files, by path in the kit. */
-export type KitFiles = ReadonlyMap<string, string | Uint8Array>;
+export type KitFiles = ReadonlyMap<string, string>;
 
 export const computeChecksum = (content: string | Uint8Array): string =>
   createHash('sha256').update(content).digest('hex');

@@ -27,3 +27,5 @@ export function renderReplaceCeremonyLoginScript(
   const title = `Replacement of the ceremony login of ${clusterName}`;
   return renderYaml({ ceremony: 'root-token', title, cluster: clusterName, plan: [action] }, { comment });
 }
+
+export const getKitScriptPath = (cluster: string): string => `scripts/replace-login-${cluster}.yaml`;
