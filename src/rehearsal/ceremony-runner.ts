@@ -37,6 +37,12 @@ export interface RehearsalRunnerOptions extends Pick<CeremonyEnvironment, 'tools
   readonly play?: (homes: ReadonlyMap<string, string>) => ParticipantInteraction;
 }
 
+/** The options that come from the command's context, and not from the rehearsal. */
+export type RehearsalRunnerDependencies = Pick<
+  RehearsalRunnerOptions,
+  'programs' | 'tools' | 'policy' | 'login' | 'quorate' | 'progress'
+>;
+
 interface ScriptRunOptions {
   /** The script only prepares the cluster for the user's script, so it does not prompt the user. */
   readonly isPreparation?: boolean;

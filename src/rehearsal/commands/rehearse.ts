@@ -8,13 +8,16 @@ import type { CommandContext } from '../../cli/command-context.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/run-scenario.ts';
+import type { RehearsalRunnerDependencies } from '../ceremony-runner.ts';
 import type { SoftHsmSeal } from '../rehearse-auto-unseal.ts';
 import { createCeremonyDependencies } from '../../ceremony/cli/common-options.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../cli/connect-cluster.ts';
+import type { CeremonyPolicy } from '../../config/config.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 import { readQuorateBuildInfo } from '../../record/build-info.ts';
 
-/** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
+/** `quorate rehearse`: a script, a wallet, database credentials or a disaster, on temporary servers on this machine. */
 export const command = defineCommand({
   arguments: [
     {
@@ -26,9 +29,9 @@ export const command = defineCommand({
   options: {
     scenario: {
       value: 'SCENARIO',
-      choices: ['ceremony', 'wallet', 'database'],
+      choices: ['ceremony', 'wallet', 'database', 'disaster'],
       description:
-        'what to rehearse: a ceremony (default), an MPC wallet that loses a node and restores it, or a job with a PostgreSQL credential',
+        'what to rehearse: a ceremony (default), an MPC wallet that loses a node and restores it, a job with a PostgreSQL credential, or the recovery from a disaster with a recovery kit',
     },
     keep: { description: 'keep the cluster running for practice' },
     stop: { value: 'DIR', description: "stop a cluster started with --keep, and delete the rehearsal's files" },
@@ -74,6 +77,10 @@ export const command = defineCommand({
       command: 'quorate rehearse --scenario database',
       text: 'run a job with a PostgreSQL credential, and verify its revocation',
     },
+    {
+      command: 'quorate rehearse --scenario disaster',
+      text: "lose a cluster and the administrator's laptop, and recover with the kit",
+    },
     { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster started with --keep' },
   ],
   async run(context, values, args) {
@@ -83,12 +90,13 @@ export const command = defineCommand({
       await stopKeptRehearsal(context, resolve(cwd, values.stop));
       return EXIT.done;
     }
-    if (values.scenario === 'wallet' || values.scenario === 'database') {
+    if (values.scenario !== undefined && values.scenario !== 'ceremony') {
       assertNoCeremonyOptions(values.scenario, {
         'SCRIPT': args[0],
         '--seal': values.seal,
         '--interactive': values.interactive,
       });
+      if (values.scenario === 'disaster') return runDisasterScenario(context, values);
       return values.scenario === 'wallet' ? runWalletScenario(context, values) : runDatabaseScenario(context, values);
     }
     if (values.interactive === true && !context.prompts.interactive) {
@@ -124,23 +132,9 @@ export const command = defineCommand({
       directory,
       agenda,
       server,
-      programs,
-      tools: await createCeremonyDependencies(context),
-      policy: await context.policy(),
+      ...(await createRunnerDependencies(context, await context.policy())),
       connect: (configFile) => context.peersOf(configFile, 'rehearsal'),
-      login: async (peer, { roleId, secretIdFile }) => {
-        const auth = {
-          'method': 'approle',
-          'mount': 'approle',
-          'role-id': roleId,
-          'secret-id-file': secretIdFile,
-        } as const;
-        // The token needs no revocation: it is valid only on the temporary cluster.
-        return (await context.login(peer, auth, { lasting: true })).session;
-      },
-      quorate: await readQuorateBuildInfo(),
       say: output.say,
-      progress: (title, work) => output.progress(title, work),
       signal,
       keep: values.keep === true,
       seal: seal === 'shamir' || seal === 'transit' ? seal : createSealFactory(context, seal),
@@ -152,6 +146,29 @@ export const command = defineCommand({
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
   },
 });
+
+async function createRunnerDependencies(
+  context: CommandContext,
+  policy: CeremonyPolicy,
+): Promise<RehearsalRunnerDependencies> {
+  return {
+    programs: await context.programs(),
+    tools: await createCeremonyDependencies(context),
+    policy,
+    login: async (peer, { roleId, secretIdFile }) => {
+      const auth = {
+        'method': 'approle',
+        'mount': 'approle',
+        'role-id': roleId,
+        'secret-id-file': secretIdFile,
+      } as const;
+      // The token needs no revocation: it is valid only on the temporary cluster.
+      return (await context.login(peer, auth, { lasting: true })).session;
+    },
+    quorate: await readQuorateBuildInfo(),
+    progress: (title, work) => context.output.progress(title, work),
+  };
+}
 
 async function chooseDirectory(cwd: string, requestedDirectory: string | undefined): Promise<string> {
   return requestedDirectory === undefined
@@ -193,6 +210,21 @@ async function runDatabaseScenario(context: CommandContext, values: ScenarioValu
     values,
     (options) => rehearseDatabase({ ...options, binaries }),
     renderDatabaseRehearsalSummary,
+  );
+}
+
+async function runDisasterScenario(context: CommandContext, values: ScenarioValues): Promise<ExitStatus> {
+  const [{ rehearseDisaster }, { renderDisasterRehearsalSummary }, init] = await Promise.all([
+    import('../disaster/rehearse.ts'),
+    import('../disaster/summary.ts'),
+    // A scenario does not depend on the user's quorate.yaml.
+    createRunnerDependencies(context, DEFAULT_CEREMONY_POLICY),
+  ]);
+  return runAndReport(
+    context,
+    values,
+    (options) => rehearseDisaster({ ...options, init }),
+    renderDisasterRehearsalSummary,
   );
 }
 

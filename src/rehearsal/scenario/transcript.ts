@@ -40,21 +40,22 @@ export class ScenarioTranscript {
 
   /**
    * Runs a command.
+   * @param prelude lines that restore the effect of earlier commands, such as `cd`. They are not printed again.
    * @returns its standard output.
    * @throws QuorateError `program-failed` unless the command succeeds.
    */
-  async run(by: string, command: string): Promise<string> {
-    const outcome = await this.attempt(by, command);
+  async run(by: string, command: string, prelude = ''): Promise<string> {
+    const outcome = await this.attempt(by, command, prelude);
     if (outcome.status !== 0) throw this.describeFailure(`a command run by ${by} failed`, outcome);
     return outcome.stdout;
   }
 
   /** Runs a command whose exit status the caller evaluates. */
-  async attempt(by: string, command: string): Promise<ShellCommandResult> {
+  async attempt(by: string, command: string, prelude = ''): Promise<ShellCommandResult> {
     const entry: RehearsedStep['commands'][number] = { by, command, status: null };
     this.steps.at(-1)?.commands.push(entry);
     for (const line of wrapShellCommandLines(command, `${INDENT}${by}$ `, INDENT.repeat(2))) this.#say(line);
-    const outcome = await this.#shell.run(command);
+    const outcome = await this.#shell.run(prelude === '' ? command : `${prelude}\n${command}`);
     entry.status = outcome.status;
     // Secrets only pass through pipes and files between the commands, so this output has no secret.
     const text = `${by}$ ${command}\n${outcome.stderr}${outcome.stdout}[exit status ${outcome.status}]\n\n`;
