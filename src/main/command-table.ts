@@ -103,6 +103,11 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
     summary: 'List and replace the keys of a leaver or lost machine',
     load: () => import('../readiness/commands/offboard.ts'),
   },
+  'kit': {
+    group: 'Operate a cluster',
+    summary: 'Write or check the recovery kit to keep off site',
+    load: () => import('../recovery-kit/commands/kit.ts'),
+  },
   'recover': {
     group: 'Operate a cluster',
     summary: 'Restore a sealed cluster after a failed rotation',

@@ -20,18 +20,18 @@ export function listNodeHoldings(
       : listed
           .filter(({ created }) => Date.parse(created) <= Date.parse(time))
           .map(({ accessor }) => `accessor ${accessor}`);
-    if (old.length > 0)
-      holdings.push({
-        kind: 'secret-id',
-        description: `SecretIDs of ${wallet}/${node}: ${old.join(', ')}`,
-        next: `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
-        affects,
-      });
     if (keys.includes(settings['signing-key']))
       holdings.push({
         kind: 'signing-key',
         description: `the signing key of ${wallet}/${node}`,
         next: `quorate shares replace-key ${target} --key NEW_KEY`,
+        affects,
+      });
+    if (old.length > 0)
+      holdings.push({
+        kind: 'secret-id',
+        description: `SecretIDs of ${wallet}/${node}: ${old.join(', ')}`,
+        next: `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
         affects,
       });
     if (isUnreadable(state) || state.oldestKeptEpoch <= epoch) {
