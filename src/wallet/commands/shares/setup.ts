@@ -134,7 +134,7 @@ export const command = defineCommand({
       });
       if (review !== undefined) {
         reviews.push(review);
-        warnings.push(...(check ? [] : review.problems), ...review.warnings);
+        warnings.push(...review.problems, ...review.warnings);
         if (review.toDestroy.length > 0) secretIdPaths.push(getDestroySecretIdPath(review.rolePath));
       }
       targets.push({
@@ -159,7 +159,9 @@ export const command = defineCommand({
       uncheckedKinds,
       check,
       yes: values.yes === true,
-      waiting: check ? reviews.flatMap(({ problems }) => problems) : [],
+      waiting: reviews
+        .filter(({ problems }) => check && problems.length > 0)
+        .map(({ node }) => `${node}: a replaced machine may still be able to log in`),
       again: buildSecretIdQuestion(missingSecretIds, destructions),
       finish: async () => {
         for (const one of missingSecretIds) {

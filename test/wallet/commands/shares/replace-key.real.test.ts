@@ -145,7 +145,7 @@ describe("a replaced machine's secret id", () => {
     await writeFile(wallet.path('north.token'), String(at(body, 'auth', 'client_token')));
     expect(await wallet.operator('setup', '--check')).toMatchObject({
       status: 5,
-      json: { waiting: [expect.stringContaining('were not checked')] },
+      json: { waiting: [expect.stringMatching(/^north: /)], warnings: [expect.stringContaining('were not checked')] },
     });
   });
 });
