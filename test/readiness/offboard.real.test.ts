@@ -1,12 +1,16 @@
 import { execFileSync } from 'node:child_process';
-import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { loadRoster, renderRoster } from '../../src/ceremony-protocol/roster/roster.ts';
 import type { Holding } from '../../src/readiness/offboarding/holding.ts';
 import { logIn } from '../recovery-kit/ceremony-login.ts';
 import { initialisedCluster } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { errorCode } from '../support/quorate.ts';
+import { peersOf } from '../support/ceremony.ts';
+import { prepareRotation } from '../support/rotation.ts';
 import { sharedCustodians } from '../support/wallet-backup.ts';
 import { succeed } from '../support/wallet-fixture.ts';
 import { getAnswer, Installation } from './installation.ts';
@@ -50,7 +54,18 @@ it('follows a custodian who ran ceremonies, until each holding is replaced by it
   const scripts = listed.flatMap(({ script }) => script ?? []);
   await succeed(site.runWithShares(live.shares.slice(1, 3), 'ceremony', 'run', scripts[0] ?? ''));
   expect(await logIn(live, oldSecretId)).toBeUndefined();
-  ROTATE
+  const rotation = await prepareRotation({
+    live,
+    crew: people,
+    roster: await loadRoster(site.path('roster.yaml')),
+    script: parse(await readFile(scripts[1] ?? '', 'utf8')) as { ceremony: string },
+    setting: { scriptFolder: site.laptop, cluster: { name: 'prod', peers: peersOf(live.cluster) } },
+    onAct: (say) => (/restart/i.test(say) ? live.cluster.restart(0) : Promise.resolve()),
+  });
+  await rotation.start();
+  await cp(rotation.folder, site.path(`records/${basename(rotation.folder)}`), { recursive: true });
+  expect((await site.report()).subjects[0]?.answers.at(-1)?.reason).toContain('has generation 2');
+  await copyFile(join(rotation.folder, 'roster.yaml'), site.path('roster.yaml'));
   expect((await loadRoster(site.path('roster.yaml'))).shares.map(({ holder }) => holder)).toEqual(NAMES.slice(1));
   expect(await listKinds()).toEqual(['snapshot', 'signer']);
   expect(getAnswer(await site.report(), 'prod', 'custodian').survives).toBe('no');
