@@ -61,6 +61,7 @@ export const SAMPLED = listRealFiles(
   'hsm/kms/token-errors',
   'local-cluster/cluster',
   'packaging/package',
+  'recovery-kit/runbook',
   'rehearsal/commands/wallet-failures',
   'scenarios/hardened-listener',
   'scenarios/recovery-page',

@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import type { Roster } from '../ceremony-protocol/roster/schema.ts';
 import type { ClusterConfig, Config } from '../config/config.ts';
 import { type QuorateError, rethrowUnexpected } from '../core/errors.ts';
-import { findNewestManifest, type FoundManifest } from './newest-manifest.ts';
+import { findNewestManifest, type FoundManifest, MANIFESTS_FOLDER } from './newest-manifest.ts';
 import { createPortableConfig, type PortableConfig, type SourceFile } from './portable-config.ts';
 import { findPgpPublicKeys, type PublicFile, readPublicFile } from './public-files.ts';
 
@@ -28,7 +28,7 @@ export interface Installation {
 
 /**
  * Reads quorate.yaml's files. Contacts no server.
- * @param previousKit supplies the custodians' keys that are no longer on this machine.
+ * @param previousKit supplies the custodians' keys and the manifests that are no longer on this machine.
  */
 export async function readInstallation(config: Config, previousKit?: string): Promise<Installation> {
   const portable = createPortableConfig(config);
@@ -49,17 +49,28 @@ export async function readInstallation(config: Config, previousKit?: string): Pr
   const found = fingerprints.size === 0 ? [] : await findPgpPublicKeys(keyFolders.map((one) => join(one, 'keys')));
   const keys = new Map([...found].filter(([fingerprint]) => fingerprints.has(fingerprint)));
   const clusters = await Promise.all(
-    Object.entries(config.clusters).map(([name, cluster]) => readCluster(name, cluster, rosters.get(name))),
+    Object.entries(config.clusters).map(([name, cluster]) =>
+      readCluster(name, cluster, rosters.get(name), previousKit),
+    ),
   );
   return { config, portable, clusters, files, unreadable, rosters, keys };
 }
 
-async function readCluster(name: string, config: ClusterConfig, roster: Roster | undefined): Promise<InstalledCluster> {
+async function readCluster(
+  name: string,
+  config: ClusterConfig,
+  roster: Roster | undefined,
+  previousKit: string | undefined,
+): Promise<InstalledCluster> {
   const manifests: InstalledCluster['manifests'][number][] = [];
-  for (const { folder } of config.snapshots ?? []) {
+  const search = async (folder: string): Promise<void> => {
     const found = await findNewestManifest(folder, name, config['cluster-id'] ?? roster?.['cluster-id']);
     if (found !== undefined) manifests.push({ ...found, folder });
-  }
+  };
+  const folders = (config.snapshots ?? []).map(({ folder }) => folder);
+  for (const folder of folders) await search(folder);
+  if (folders.length > 0 && manifests.length === 0 && previousKit !== undefined)
+    await search(join(previousKit, MANIFESTS_FOLDER));
   manifests.sort((one, other) => Date.parse(other.manifest.taken) - Date.parse(one.manifest.taken));
   return { name, config, manifests };
 }

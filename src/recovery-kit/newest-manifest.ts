@@ -3,6 +3,9 @@ import { join } from 'node:path';
 import { MANIFEST_SUFFIX, readSnapshotManifest, type SnapshotManifest } from '../ceremony/snapshot/manifest.ts';
 import { rethrowUnexpected } from '../core/errors.ts';
 
+/** The manifests' folder in a kit. */
+export const MANIFESTS_FOLDER = 'manifests';
+
 export interface FoundManifest {
   /** The snapshot's file name. */
   readonly name: string;
@@ -27,4 +30,4 @@ export async function findNewestManifest(
   return undefined;
 }
 
-export const getKitManifestPath = ({ name }: FoundManifest): string => `manifests/${name}${MANIFEST_SUFFIX}`;
+export const getKitManifestPath = ({ name }: FoundManifest): string => `${MANIFESTS_FOLDER}/${name}${MANIFEST_SUFFIX}`;

@@ -98,7 +98,10 @@ function rewriteCluster(paths: PathRewriter, name: string, cluster: Settings): v
 
 function rewriteAuth(paths: PathRewriter, auth: Settings, subject: string, stem: string): void {
   // Kubernetes mounts this file into the pod.
-  if (auth['method'] === 'kubernetes') return paths.makeAbsolute(auth, 'file');
+  if (auth['method'] === 'kubernetes') {
+    paths.makeAbsolute(auth, 'file');
+    return;
+  }
   const path = `certificates/${stem}.pem`;
   paths.copy(auth, 'certificate', { kind: 'certificate', subject: `the certificate of ${subject}`, path });
   for (const [key, secret] of Object.entries(AUTH_SECRETS)) {

@@ -41,6 +41,12 @@ const TESTS: Readonly<Record<string, readonly [file: string, title: string, proo
     'test/ceremony/kinds/root-token-unauthenticated.real.test.ts',
     'creates a login without any token',
   ],
+  'recovery-kit.md#recover': ['test/recovery-kit/runbook.real.test.ts', 'restores the whole cluster without quorate'],
+  'root-tokens.md#replace-the-ceremony-login': [
+    'test/recovery-kit/runbook.real.test.ts',
+    'replaces a lost ceremony login with a quorum alone',
+    'await expectReplaced(',
+  ],
   '#the-roster-is-lost-or-wrong': [PAGE, 'is unsealed although its roster is wrong'],
   '#the-reply-of-init-was-lost': [PAGE, 'starts again on empty storage after its reply was lost'],
   '#a-custodian-cannot-read-their-share-during-init': [PAGE, 'starts again with another key after a custodian'],

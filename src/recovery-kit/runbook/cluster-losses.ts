@@ -181,7 +181,8 @@ function renderLostCluster(cluster: RunbookCluster): string[] {
         '${RESTART:+--restart-command "$RESTART"}',
         "--accept old-cluster-unknown --reason 'The old servers are off'",
       ],
-      `quorate status --cluster ${name}${config.namespaces.length === 0 ? '' : ' || true'}`,
+      // Sealed namespaces would make it fail.
+      ...(config.namespaces.length === 0 ? [`quorate status --cluster ${name}`] : []),
     ),
     paragraph(
       "If the ceremony login is lost too, or was replaced after the snapshot, continue with the administrator's section.",

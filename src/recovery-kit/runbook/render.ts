@@ -126,6 +126,11 @@ function renderServers(cluster: RunbookCluster): string[] {
     formatFields([one.type, one.name, one.version, one.command, one.sha256 && `sha256:${one.sha256}`]),
   );
   const { kubernetes } = config;
+  const servers = [...new Set([...config.peers.map(({ name }) => name), ...statuses.keys()])].map((name) => {
+    const [address, status] = [config.peers.find((peer) => peer.name === name)?.address, statuses.get(name)];
+    const details = [address && code(address), status && formatServer(status.flavour, status.version)];
+    return `The server ${code(name)}: ${details.filter(Boolean).join(', ')}`;
+  });
   const snapshots = (config.snapshots ?? []).map((location) => {
     const found = manifests.find(({ folder }) => folder === location.folder);
     if (found === undefined) return `Snapshots: ${formatLocation(location)}, which had none.`;
@@ -134,11 +139,10 @@ function renderServers(cluster: RunbookCluster): string[] {
   });
   return [
     list([
-      ...config.peers.map(({ name, address }) => `The server ${code(name)}: ${code(address)}`),
       ...(kubernetes === undefined
         ? []
         : [`The pods ${code(kubernetes.selector)} in the namespace ${code(kubernetes.namespace)}`]),
-      ...[...statuses].map(([name, status]) => `${code(name)} ran ${formatServer(status.flavour, status.version)}.`),
+      ...servers,
       ...snapshots,
     ]),
     paragraph('A new server needs:'),

@@ -34,7 +34,7 @@ function renderLostNode(config: Config, wallet: string, name: string, node: Node
       `The node stores its share in the cluster ${code(node.cluster)}. If it still has its signing key, skip`,
       `${code('enroll')} and ${code('replace-key')}. On the new node, create a signing key:`,
     ),
-    commands(`quorate shares enroll ${target}`),
+    commands(`quorate shares enroll ${wallet}`),
     paragraph(
       `As an operator, with ${code('NEW_KEY')} set to the printed key. Then give the node the changed`,
       `${code('quorate.yaml')}${usesAppRole ? ' and its new SecretID' : ''}.`,

@@ -116,6 +116,8 @@ export function withAppRoleSession<T>(
     const active = await requireActivePeer({ cluster: { name: REHEARSAL_CLUSTER, peers }, signal });
     const path = writePath('approleLogin', { mount_point: 'approle' });
     const { session } = await sendLoginRequest(active, path, credentials, { signal });
-    return work(session).finally(() => session.close());
+    return work(session).finally(() => {
+      session.close();
+    });
   });
 }

@@ -35,7 +35,12 @@ export async function withRestartsOnRequest<T>(
       await sleep(POLL_INTERVAL_MS);
     }
   };
-  const [result] = await Promise.all([work().finally(() => finished.abort()), serve()]);
+  const [result] = await Promise.all([
+    work().finally(() => {
+      finished.abort();
+    }),
+    serve(),
+  ]);
   return result;
 }
 
@@ -70,7 +75,9 @@ async function waitForReload({ peers, caFile }: ThrowawayCluster, setting: strin
       !(await peer.leader()).isSelf || (await allowsUnauthenticatedAccess(peer, 'generate-root')) === isSet;
     await pollUntil(hasReloaded, Boolean, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS })
       .catch(rethrowUnexpected)
-      .finally(() => peer.close());
+      .finally(() => {
+        peer.close();
+      });
   }
 }
 
