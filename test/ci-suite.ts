@@ -62,6 +62,7 @@ export const SAMPLED = listRealFiles(
   'local-cluster/cluster',
   'packaging/package',
   'recovery-kit/runbook',
+  'recovery-kit/runbook-auto-unseal',
   'rehearsal/commands/wallet-failures',
   'scenarios/hardened-listener',
   'scenarios/recovery-page',

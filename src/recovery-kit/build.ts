@@ -34,13 +34,18 @@ export async function buildRecoveryKit(
 ): Promise<RecoveryKit> {
   const installation = await readInstallation(config, folder);
   for (const { kind, path, error } of installation.unreadable) {
-    // A cluster has no roster before its init. But the earlier kit may hold the last copy of a lost roster.
-    if (kind !== 'roster' || error.code !== 'file-missing' || existsSync(join(folder, path))) throw error;
+    // A cluster has no roster before its init, and a backup custodian's key may be only on the node.
+    const mayBeMissing = (kind === 'roster' || kind === 'pgp-key') && error.code === 'file-missing';
+    // The earlier kit may hold the last copy of a lost file.
+    if (!mayBeMissing || existsSync(join(folder, path))) throw error;
   }
   const clusters = installation.clusters.map((one) =>
     describeRunbookCluster(one, installation.rosters.get(one.name), statuses.get(one.name)),
   );
-  const unknown = [...listUnknownPeople(installation), ...clusters.flatMap(listUnknownOfServers)];
+  const missingKeys = installation.unreadable.flatMap(({ kind, subject, source }) =>
+    kind === 'pgp-key' ? [`The kit lacks ${subject}: ${source} does not exist.`] : [],
+  );
+  const unknown = [...listUnknownPeople(installation), ...missingKeys, ...clusters.flatMap(listUnknownOfServers)];
   const time = new Date().toISOString();
   const comment = `A copy for recovery. Its paths are relative to a working copy: see ${RUNBOOK_FILE}.`;
   const files = new Map([

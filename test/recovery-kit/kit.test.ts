@@ -61,12 +61,12 @@ beforeAll(async () => {
   const holders = ["Alice O'Neil", 'Bo_the_second', 'Cleo Example'];
   const shares = plain.shares.map((one, index) => ({ ...one, holder: holders[index] ?? '', pgp: fingerprints[index] }));
   roster = { ...plain, shares };
-  await put(join(template, 'shared/roster.yaml'), renderRoster(roster));
+  await put(join(template, 'common/roster.yaml'), renderRoster(roster));
   await put(join(template, 'admin/team.yaml'), renderRoster({ ...roster, cluster: 'prod/team/a' }));
   const { ca, peers } = await generateClusterCertificates(['client']);
   otherCa = (await generateClusterCertificates([])).ca;
   const key = peers[0]?.key.expose((bytes) => Buffer.from(bytes).toString()) ?? '';
-  await put(join(template, 'shared/ca.pem'), `${ca}${key}`);
+  await put(join(template, 'common/ca.pem'), `${ca}${key}`);
   await put(join(template, 'admin/client.pem'), `${key}${peers[0]?.certificate}`);
   await put(join(template, 'admin/login'), SECRET_ID);
   await put(
@@ -83,10 +83,10 @@ beforeAll(async () => {
   const prod = {
     'peers': ['one', 'two', 'three'].map((name) => ({ name, address: `unix://${template}/${name}.sock` })),
     'region': 'eu',
-    'ca': '../shared/ca.pem',
+    'ca': '../common/ca.pem',
     'client-certificate': 'client.pem',
     'client-key': 'client.pem',
-    'roster': '../shared/roster.yaml',
+    'roster': '../common/roster.yaml',
     'namespaces': [{ path: 'team/a', roster: 'team.yaml' }],
     'auth': { 'method': 'approle', 'role-id': 'the-role-id', 'secret-id-file': 'login' },
     'snapshots': [{ folder: `../${SNAPSHOTS}`, region: 'us' }],
@@ -149,16 +149,21 @@ describe('a kit', () => {
 
   it('has a quorate.yaml that needs no file outside the kit', async () => {
     const root = await copyInstallation();
-    for (const name of ['admin', 'shared']) await rm(join(root, name), { recursive: true });
+    for (const name of ['admin', 'common']) await rm(join(root, name), { recursive: true });
     expect(await check(root, 'kit')).toEqual([]);
     const { clusters } = await loadConfig(join(root, 'kit/quorate.yaml'));
     expect(clusters['prod']?.auth).toMatchObject({ 'secret-id-file': join(root, 'kit/secrets/prod.secret-id') });
   });
 
   it('says what it could not find out', async () => {
-    const { unknown } = JSON.parse((await run(await copyInstallation())).stdout) as { unknown: string[] };
+    const root = await copyInstallation();
+    await rm(join(root, 'admin/keys/0.asc'));
+    const { unknown } = JSON.parse((await run(root, 'new')).stdout) as { unknown: string[] };
     expect(unknown.map((text) => text.split(/[:,]/)[0])).toEqual([
+      "The OpenPGP public keys of Alice O'Neil (prod) are missing",
+      "The OpenPGP public keys of Alice O'Neil (prod/team/a) are missing",
       'The custodians of lab are unknown',
+      'The kit lacks the OpenPGP key of Ann for treasury/north',
       'No server of prod responded',
       'No server of lab responded',
       'The snapshots of lab are unknown',
@@ -167,7 +172,7 @@ describe('a kit', () => {
   });
 
   it.each([
-    ['shared/roster.yaml', /^/, `# ${SHARES[0]}\n`, SHARES[0]],
+    ['common/roster.yaml', /^/, `# ${SHARES[0]}\n`, SHARES[0]],
     ['admin/quorate.yaml', 'the-role-id', TOKEN, TOKEN],
   ])('is not written if %s holds a secret', async (file, from, to, secret) => {
     const root = await copyInstallation();
@@ -232,7 +237,7 @@ describe('the runbook', () => {
 describe('the check', () => {
   const config = (root: string): string => join(root, 'admin/quorate.yaml');
   const putRoster = (root: string, changes: Partial<Roster>): Promise<void> =>
-    put(join(root, 'shared/roster.yaml'), renderRoster({ ...roster, ...changes }));
+    put(join(root, 'common/roster.yaml'), renderRoster({ ...roster, ...changes }));
 
   it('ignores changes that no recovery needs', async () => {
     const root = await copyInstallation();
@@ -250,10 +255,10 @@ describe('the check', () => {
     ['the roster of prod has changed', (root) => putRoster(root, { generation: 2 })],
     [
       'the roster of prod has changed',
-      (root) => edit(join(root, 'shared/roster.yaml'), 'threshold: 2', 'threshold: 3'),
+      (root) => edit(join(root, 'common/roster.yaml'), 'threshold: 2', 'threshold: 3'),
     ],
     ['the roster of prod/team/a cannot be read', (root) => rm(join(root, 'admin/team.yaml'))],
-    ['the CA of prod has changed', (root) => writeFile(join(root, 'shared/ca.pem'), otherCa)],
+    ['the CA of prod has changed', (root) => writeFile(join(root, 'common/ca.pem'), otherCa)],
     ['the configuration of prod has changed', (root) => edit(config(root), 'two.sock', 'four.sock')],
     ['the wallet treasury has changed', (root) => edit(config(root), 'ed25519:Q', 'ed25519:R')],
     ['the signers file signers has changed', (root) => edit(join(root, 'admin/signers'), 'alice', 'bo')],
@@ -274,7 +279,7 @@ describe('the check', () => {
 
   it('reports a new holder, whose key the kit lacks', async () => {
     const root = await copyInstallation();
-    await edit(join(root, 'shared/roster.yaml'), 'Cleo', 'Dana');
+    await edit(join(root, 'common/roster.yaml'), 'Cleo', 'Dana');
     expect(await check(root)).toEqual([
       'the roster of prod has changed',
       'the OpenPGP key of Dana Example for prod is not in the kit',
@@ -322,7 +327,7 @@ describe('an update', () => {
     expect((await run(root)).status).toBe(0);
     const after = await readFiles(join(root, 'kit'));
     expect(Object.keys(after).sort()).toEqual(Object.keys(before).sort());
-    await rm(join(root, 'shared/roster.yaml'));
+    await rm(join(root, 'common/roster.yaml'));
     expect((await run(root)).status).toBe(EXIT.usage);
     expect(await readFiles(join(root, 'kit'))).toEqual(after);
   });

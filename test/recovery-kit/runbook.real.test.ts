@@ -11,6 +11,7 @@ import { at } from '../support/http.ts';
 import { quorateHere } from '../support/quorate.ts';
 import { rootAccessors } from '../support/quorum.ts';
 import { expectServing } from '../support/recovery-page.ts';
+import { leader } from '../support/rotation-faults.ts';
 import { asRoot, createCeremonyLogin, logIn } from './ceremony-login.ts';
 import { openRunbook, type OpenRunbook } from './follow-runbook.ts';
 
@@ -85,12 +86,13 @@ it('replaces a lost ceremony login without quorate', async () => {
   await expectReplaced(lostSecretId, runbook);
 });
 
-it('replaces a lost server', async () => {
+it('replaces a lost active node', async () => {
   const live = getLive();
   await waitForVoters(live);
-  await (await open()).follow('prod/server/peer-3');
+  const lost = await leader(live);
+  await (await open()).follow(`prod/server/peer-${lost + 1}`);
   await expectServing(live);
-  expect(at((await callPeer(live.cluster, 2, 'GET', 'sys/seal-status')).body, 'sealed')).toBe(false);
+  expect(at((await callPeer(live.cluster, lost, 'GET', 'sys/seal-status')).body, 'sealed')).toBe(false);
 });
 
 it('restores the whole cluster without quorate', async () => {

@@ -6,7 +6,7 @@ import { getKitCaPath, getKitPgpKeyPath, getKitSecretIdPath } from '../portable-
 import { getKitScriptPath } from '../replace-login-script.ts';
 import { buildSaveCommand, formatQuorum, type RunbookCluster } from './cluster.ts';
 import { code, commands, heading, list, operatorTask, paragraph, plain, setting } from './markdown.ts';
-import { buildJoinCommands, renderStockLoginReplacement, renderStockRestore } from './stock-tools.ts';
+import { buildJoinCommands, buildWaitCommand, renderStockLoginReplacement, renderStockRestore } from './stock-tools.ts';
 
 /** Renders the steps after each kind of loss in one cluster. */
 export function renderClusterLosses(cluster: RunbookCluster, installation: Installation): string[] {
@@ -22,8 +22,12 @@ export function renderClusterLosses(cluster: RunbookCluster, installation: Insta
 const createHeading = ({ name }: RunbookCluster, title: string, id: string): string =>
   heading(3, `${plain(name)}: ${title}`, `${name}/${id}`);
 
-const buildUnsealCommands = ({ name, hasAutoUnseal }: RunbookCluster): string[] =>
-  hasAutoUnseal ? [] : [`quorate unseal --cluster ${name} $SHARES`];
+/** Returns the commands after which a restarted or joined server is unsealed. */
+function buildUnsealCommands({ name, hasAutoUnseal, config }: RunbookCluster): string[] {
+  if (!hasAutoUnseal) return [`quorate unseal --cluster ${name} $SHARES`];
+  // With a sealed namespace, the wait would be endless.
+  return config.namespaces.length === 0 ? [`until quorate status --cluster ${name}; do sleep 2; done`] : [];
+}
 
 function renderLostCustodian(cluster: RunbookCluster, { rosters, keys }: Installation): string[] {
   const { name, roster, config, hasAutoUnseal } = cluster;
@@ -143,7 +147,7 @@ function renderLostServer(cluster: RunbookCluster): string[] {
     `elect no active node: restore the whole cluster, or see "Raft has lost its quorum" in quorate's docs/recovery.md.`,
   );
   if (config.kubernetes !== undefined)
-    return [title, introduction, commands(...buildUnsealCommands(cluster), `quorate status --cluster ${name}`)];
+    return [title, introduction, commands(`quorate status --cluster ${name}`, ...buildUnsealCommands(cluster))];
   return [
     title,
     introduction,
@@ -152,7 +156,9 @@ function renderLostServer(cluster: RunbookCluster): string[] {
       operatorTask('start-empty', [peer]),
       commands(
         ...buildJoinCommands(cluster, peer, config.peers.find((one) => one !== peer) ?? peer),
-        ...(hasAutoUnseal ? [] : [`quorate unseal --cluster ${name} --peer ${peer.name} $SHARES`]),
+        hasAutoUnseal
+          ? buildWaitCommand(cluster, 'sealed', false)
+          : `quorate unseal --cluster ${name} --peer ${peer.name} $SHARES`,
       ),
     ]),
   ];

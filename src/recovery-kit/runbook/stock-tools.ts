@@ -68,7 +68,8 @@ export function buildJoinCommands(cluster: RunbookCluster, peer: Endpoint, other
   ];
   return [
     buildSelectPeerCommand(cluster, peer),
-    [`${cli} operator raft join`, ...tls, quoteShellWord(other.address)],
+    // The join fails while the others elect an active node.
+    [`until ${cli} operator raft join`, ...tls, `${quoteShellWord(other.address)}; do sleep 2; done`],
     buildWaitCommand(cluster, 'initialized', true),
   ];
 }
@@ -130,7 +131,7 @@ export function renderStockRestore(cluster: RunbookCluster): string[] {
   ];
 }
 
-/** Returns the start of a curl command for an API path on a peer. */
+/** Returns the start of a curl command for a path below `sys/` on a peer. */
 function buildCurlCommand({ name, config }: RunbookCluster, peer: Endpoint, path: string): string[] {
   const url = new URL(peer.address);
   const isSocket = url.protocol === 'unix:';
@@ -150,7 +151,7 @@ function buildCurlCommand({ name, config }: RunbookCluster, peer: Endpoint, path
   ];
   return [
     ['curl -fsSL -X PUT -d @-', ...options.map(quoteShellWord)].join(' '),
-    quoteShellWord(`${origin}/v1/${path}`),
+    quoteShellWord(`${origin}/v1/sys/${path}`),
   ];
 }
 
@@ -160,7 +161,7 @@ export function renderStockLoginReplacement(cluster: RunbookCluster, auth: AuthM
   const peer = listEndpoints(cluster).at(-1);
   if (peer === undefined || !URL.canParse(peer.address)) return [];
   const pipeTo = (path: string): string[] => {
-    const [curl, ...rest] = buildCurlCommand(cluster, peer, `sys/${path}`);
+    const [curl, ...rest] = buildCurlCommand(cluster, peer, path);
     return [`| ${curl}`, ...rest];
   };
   const extract = (field: string): string => String.raw`sed 's/.*"${field}":"\([^"]*\)".*/\1/'`;
