@@ -61,6 +61,8 @@ export const SAMPLED = listRealFiles(
   'hsm/kms/token-errors',
   'local-cluster/cluster',
   'packaging/package',
+  'recovery-kit/runbook',
+  'recovery-kit/runbook-auto-unseal',
   'rehearsal/commands/wallet-failures',
   'scenarios/hardened-listener',
   'scenarios/recovery-page',
