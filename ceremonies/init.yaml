@@ -42,6 +42,7 @@ root-token:
 # API writes that are applied with the root token, in this order. Each is verified by reading it back.
 first-writes:
   # Uncomment for HashiCorp Vault. For OpenBao, add an audit stanza to every peer's configuration instead.
+  # Every peer must be able to write the log file: a standby that cannot write it never becomes active.
   # - path: sys/audit/file
   #   data: { type: file, options: { file_path: /var/log/vault/audit.log } }
   - path: sys/auth/approle

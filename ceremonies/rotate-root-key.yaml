@@ -49,5 +49,5 @@ people:
     say: Read the number of each tamper-evident bag aloud, then open it.
     record: [bag numbers, condition]
   - before: retire
-    say: Bring the old shares together once more. They are shown to be dead, and are destroyed afterwards.
-    record: [how they are destroyed]
+    say: Bring the old shares together once more. They are shown to be dead. Keep them until the new snapshot is tested.
+    record: [when and how they will be destroyed]

@@ -20,3 +20,9 @@ export async function typeShare(terminal: TestTerminal, which: string, share: st
   await terminal.waitFor(asks('.*\\(hidden'));
   terminal.enter(share);
 }
+
+/** Declines a drill's offer to test a share beyond the threshold. */
+export async function finishDrill(terminal: TestTerminal): Promise<void> {
+  await terminal.waitFor(asks('Another share to test'));
+  terminal.press('enter');
+}

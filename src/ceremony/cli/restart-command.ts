@@ -1,6 +1,7 @@
 import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toShellExitStatus } from '../../core/programs/child-process-group.ts';
+import { CORRECT_RESTART_COMMAND_HINT } from '../engine/corrected-restart-command.ts';
 import type { RestartCommand } from '../people/participant-prompts.ts';
 
 const RESTART_COMMAND_TIMEOUT_MS = 30 * 60_000;
@@ -34,7 +35,7 @@ export async function runRestartCommand(
       ? `did not exit within ${RESTART_COMMAND_TIMEOUT_MS / 60_000} minutes`
       : `exited with status ${status}`;
     throw new QuorateError('program-failed', `the restart command for ${peer} ${failure}`, {
-      hint: `Restart no other peer. The restart command's output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony.`,
+      hint: `Restart no other peer. The restart command's output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony. ${CORRECT_RESTART_COMMAND_HINT}`,
     });
   } finally {
     context.prompts.quiet(true);

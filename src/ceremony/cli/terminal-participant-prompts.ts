@@ -71,7 +71,10 @@ export function createTerminalParticipantPrompts(
     isHeadingShown = true;
     if (request.peers.length > 0) for (const line of [...formatShareProgressTable(request.peers), '']) output.say(line);
     const shareLabel = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
-    const promptLabel = `${shareLabel.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
+    const promptLabel =
+      request.isOptional === true
+        ? 'Another share to test'
+        : `${shareLabel.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
     for (;;) {
       const who = await askCustodian(request, promptLabel);
       if (who === STOP) return null;
@@ -94,7 +97,12 @@ export function createTerminalParticipantPrompts(
         const gpg = createGpg({ owner: who, object: `the ${shareLabel}` });
         return { ...holderField, text: await readShareFromPromptedPath(context, gpg, file, gpgOptions(who)) };
       }
-      if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
+      if (
+        who === undefined &&
+        request.isOptional !== true &&
+        (await prompts.confirm('Stop here? The ceremony can be resumed'))
+      )
+        return null;
     }
   }
 
@@ -106,15 +114,18 @@ export function createTerminalParticipantPrompts(
     const holders = request.holders ??
       options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
     const remainingHolders = holders.filter((holder) => !request.present.includes(holder));
-    if (remainingHolders.length === 0) return undefined;
-    proofs.adviseAbsent(remainingHolders);
+    const { isOptional = false } = request;
+    if (remainingHolders.length === 0 && !isOptional) return undefined;
+    if (!isOptional) proofs.adviseAbsent(remainingHolders);
+    const custodians = [
+      ...remainingHolders.map((holder) => ({ name: holder, value: holder })),
+      { name: '(somebody else)', value: OTHER_CUSTODIAN } as const,
+    ];
     const chosen = await prompts.choose<string | typeof OTHER_CUSTODIAN | typeof STOP>(
       `${promptLabel}: who submits it?`,
-      [
-        ...remainingHolders.map((holder) => ({ name: holder, value: holder })),
-        { name: '(somebody else)', value: OTHER_CUSTODIAN },
-        { name: '(nobody: stop here)', value: STOP },
-      ],
+      isOptional
+        ? [{ name: '(nobody: finish the drill)', value: STOP }, ...custodians]
+        : [...custodians, { name: '(nobody: stop here)', value: STOP }],
     );
     return chosen === OTHER_CUSTODIAN ? undefined : chosen;
   }
@@ -139,7 +150,9 @@ export function createTerminalParticipantPrompts(
 
     async nextShare(request) {
       const source = sources.shift();
-      if (source === undefined) return prompts.interactive ? askShare(request) : null;
+      // A command line that supplied all required shares is not asked for optional ones.
+      const mayAsk = prompts.interactive && (request.isOptional !== true || isHeadingShown);
+      if (source === undefined) return mayAsk ? askShare(request) : null;
       const object = source.kind === 'file' ? source.path : 'the share';
       const gpg = createGpg({ owner: 'the custodian', object });
       return { text: await readShareSource(context, gpg, source, gpgOptions(undefined)) };

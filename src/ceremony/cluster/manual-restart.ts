@@ -1,9 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isNoResponseError, QuorateError } from '../../core/errors.ts';
+import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
 import type { ManualServerTask } from '../people/participant-prompts.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
+import { tryFetchSealStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
+import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../../ceremony-protocol/scripts/restart.ts';
+import { CORRECT_RESTART_COMMAND_HINT } from '../engine/corrected-restart-command.ts';
+import { RESTART_POLL_INTERVAL_MS, RESTART_STATUS_TIMEOUT_MS, RestartDetector } from './restart-detector.ts';
 
 const MAX_PROMPTS = 5;
 const MANUAL_STEP_TIMEOUT_MS = 60_000;
@@ -57,9 +61,6 @@ async function waitForManualStep(
   }
 }
 
-/** Short enough to detect an outage of a few tenths of a second. */
-const RESTART_POLL_INTERVAL_MS = 100;
-const STATUS_TIMEOUT_MS = 2000;
 /**
  * Time to wait for the outage after an operator confirms a restart: a service manager may be slow to stop the server.
  */
@@ -74,44 +75,83 @@ interface RestartOptions {
    */
   readonly isBack?: () => Promise<boolean>;
   readonly task?: ManualServerTask;
-  /** The script's restart command, which is run once in place of asking an operator. */
+  /** The restart command, which is run once in place of asking an operator. */
   readonly command?: string | undefined;
+  /** The time to wait for a peer that does not respond. */
+  readonly timeoutSeconds?: number;
+  /** True if the caller goes on to require a new version, which proves a new process. */
+  readonly changesVersion?: boolean;
 }
 
 /**
- * Requests a server restart, and verifies that the server went down or became sealed. An auto-unseal server looks
- * unchanged a few seconds later.
+ * Requests a server restart, and waits for evidence of it. An unsealed peer with unseal key shares must be seen sealed.
+ * An auto-unseal peer may show only an outage; the record then says that a new process was not proved.
  * @throws QuorateError `not-ready` if no restart was detected; `program-failed`.
  */
 export async function requestPeerRestart(
   run: CeremonyContext,
   peer: Peer,
   say: string,
-  { isBack, task = { action: 'restart', peer: peer.name }, command }: RestartOptions = {},
+  options: RestartOptions = {},
 ): Promise<void> {
+  const { isBack, task = { action: 'restart', peer: peer.name }, command, changesVersion = false } = options;
   for (let attempt = 0; attempt < (command === undefined ? MAX_PROMPTS : 1); attempt += 1) {
-    const detector = new RestartDetector(peer, isBack !== undefined);
+    const before = await tryFetchSealStatus(peer, { signal: run.signal, timeout: RESTART_STATUS_TIMEOUT_MS });
+    const detector = new RestartDetector(peer, before, isBack !== undefined || before?.sealed === true);
+    let isRestarted: boolean;
     try {
       await (command === undefined
         ? performManualStep(run, say, { task })
         : runRestartCommand(run, peer, say, command));
-      const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
-      while (!detector.gone && Date.now() < deadline) {
-        if ((await isBack?.()) === true) return;
-        await sleep(RESTART_POLL_INTERVAL_MS, undefined, { signal: run.signal });
-      }
+      isRestarted = await run.people.progress(`waiting for ${peer.name} to restart`, () =>
+        waitForRestart(run, peer, detector, options),
+      );
     } finally {
       await detector.end();
     }
-    if (detector.gone) return;
-    run.people.say(`  ${peer.name} was not restarted: no interruption was detected.`);
+    if (detector.evidence === 'outage' && isBack === undefined && !changesVersion) {
+      await recordAndShowNote(
+        run,
+        `Not proved: that ${peer.name} runs a new process. Its connections failed, as in a restart, but a network failure looks the same. Check its start time on the server.`,
+      );
+    }
+    if (isRestarted || detector.evidence !== undefined) return;
+    run.people.say(`  ${peer.name} was not restarted: it still responds, and its seal status has not changed.`);
   }
   throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
     hint:
       command === undefined
         ? 'Resume the ceremony, and restart the server when prompted.'
-        : 'Check quorate status: the restart command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
+        : `Check quorate status: the restart command may have restarted another server, or may still restart this one. It must restart $QUORATE_PEER and wait for it. ${CORRECT_RESTART_COMMAND_HINT}`,
   });
+}
+
+/**
+ * @returns false if the peer responds, without evidence of a restart, after the time in which it had to stop.
+ * @throws QuorateError `not-ready` if it does not respond in time.
+ */
+async function waitForRestart(
+  run: CeremonyContext,
+  { name }: Peer,
+  detector: RestartDetector,
+  { isBack, command, timeoutSeconds = DEFAULT_RESTART_TIMEOUT_SECONDS }: RestartOptions,
+): Promise<boolean> {
+  const stopDeadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
+  let respondedAt = Date.now();
+  while (detector.evidence === undefined) {
+    if (detector.isResponding) {
+      respondedAt = Date.now();
+      if (respondedAt > stopDeadline) return false;
+    } else if (Date.now() - respondedAt > timeoutSeconds * 1000) {
+      const correction = command === undefined ? '' : ` ${CORRECT_RESTART_COMMAND_HINT}`;
+      throw new QuorateError('not-ready', `${name} is unreachable ${timeoutSeconds} s after its restart`, {
+        hint: `Do not restart any other peer. Check the peer's log. Then resume the ceremony.${correction}`,
+      });
+    }
+    if ((await isBack?.()) === true) break;
+    await sleep(RESTART_POLL_INTERVAL_MS, undefined, { signal: run.signal });
+  }
+  return true;
 }
 
 async function runRestartCommand(
@@ -124,32 +164,4 @@ async function runRestartCommand(
   const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const command = { line, host, folder: run.scriptFolder };
   await run.people.act({ say, fields: [], task: { action: 'restart', peer: name, command } });
-}
-
-/** Polls a peer in the background to detect its restart. */
-class RestartDetector {
-  gone = false;
-  #stopped = false;
-  readonly #polling: Promise<void>;
-
-  constructor(peer: Peer, wasSealed: boolean) {
-    this.#polling = this.#poll(peer, wasSealed);
-  }
-
-  async end(): Promise<void> {
-    this.#stopped = true;
-    await this.#polling;
-  }
-
-  async #poll(peer: Peer, wasSealed: boolean): Promise<void> {
-    while (!this.#stopped && !this.gone) {
-      try {
-        // No retry: a second attempt could reach a server that is already back.
-        this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !wasSealed;
-      } catch (error) {
-        this.gone = isNoResponseError(error);
-      }
-      await sleep(RESTART_POLL_INTERVAL_MS);
-    }
-  }
 }

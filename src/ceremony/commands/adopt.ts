@@ -35,6 +35,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/error-hints.ts';
+import { describeUnprovedAuditDevice, listAuditDeviceNotices } from '../plan/audit-device-notices.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
@@ -59,7 +60,7 @@ export const command = defineCommand({
     'audit-file': {
       value: 'PATH',
       description:
-        'the log path for a new file audit device, if the cluster has none; --yes alone enables no audit device',
+        'the log path for a new file audit device, if the cluster has none; every peer must be able to write it; --yes alone enables no audit device',
     },
     ...remoteCustodiansOption,
     'check': { description: 'change nothing; exit 5 if anything is missing' },
@@ -152,6 +153,8 @@ export const command = defineCommand({
         plan,
         makesLogin ? { path: secretIdPath, state: secretIdState, addsAuth: rejectedAppRole === undefined } : undefined,
       );
+      const writes = plan.changes.filter(({ state }) => state !== 'same').map(({ resource }) => resource);
+      for (const { message } of listAuditDeviceNotices(writes)) output.warn(message);
       if (!check && changeCount > 0) {
         const question = `Make ${changeCount === 1 ? 'this change' : `these ${changeCount} changes`}?`;
         const cancelMessage = 'nothing was changed on the cluster; quorate.yaml has been written';
@@ -197,6 +200,7 @@ export const command = defineCommand({
             : []),
         ],
         applied: !check,
+        unproved: check ? [] : writes.flatMap((write) => describeUnprovedAuditDevice(write) ?? []),
         left,
         stanza: plan.stanza,
         next: [
@@ -207,8 +211,7 @@ export const command = defineCommand({
       output.result(outcome, () => formatAdoptSummary(outcome, seal, output.paint));
       for (const line of advice) output.say(line);
       if (check) return changeCount === 0 && fileState === 'same' && left.length === 0 ? EXIT.done : EXIT.unverified;
-      if (left.length === 0) await offerDrill(context, await context.cluster({ cluster: name }), yes);
-      return undefined;
+      return left.length === 0 ? await offerDrill(context, await context.cluster({ cluster: name }), yes) : undefined;
     } finally {
       administrator.session.close();
     }
@@ -285,17 +288,21 @@ async function runDrillPreflight(context: CommandContext, cluster: string): Prom
 }
 
 /** Offers a drill if the roster has shares that are only claimed, not yet verified by the cluster. */
-async function offerDrill(context: CommandContext, cluster: ConnectedCluster, skipPrompt: boolean): Promise<void> {
+async function offerDrill(
+  context: CommandContext,
+  cluster: ConnectedCluster,
+  skipPrompt: boolean,
+): Promise<number | undefined> {
   const { prompts, output } = context;
-  if (skipPrompt || !prompts.interactive || output.format !== 'table') return;
+  if (skipPrompt || !prompts.interactive || output.format !== 'table') return undefined;
   const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
     import('../../ceremony-protocol/cli/resolve-cluster-or-namespace.ts'),
     import('./ceremony-command.ts'),
   ]);
   const { roster } = await loadRosters(context, cluster.name);
-  if (roster?.shares.some(({ status }) => status === 'claimed') !== true) return;
+  if (roster?.shares.some(({ status }) => status === 'claimed') !== true) return undefined;
   output.say();
-  if (!(await prompts.confirm('Run a drill now, with the custodians who are present?'))) return;
+  if (!(await prompts.confirm('Run a drill now, with the custodians who are present?'))) return undefined;
   const flags = (name: string): Readonly<Record<string, unknown>> => ({ title: `Share drill of ${name}` });
-  await runCeremonyCommand(context, 'drill', { cluster: cluster.name }, { flags });
+  return runCeremonyCommand(context, 'drill', { cluster: cluster.name }, { flags });
 }

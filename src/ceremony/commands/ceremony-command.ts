@@ -50,7 +50,7 @@ export async function runCeremonyCommand(
     readonly file?: string | undefined;
     readonly flags: (cluster: string) => Readonly<Record<string, unknown>>;
   },
-): Promise<undefined> {
+): Promise<number | undefined> {
   const [{ loadCeremonyScript, addRosterSshKeys }, { renderYaml }, { runCeremonyWithSummary }] = await Promise.all([
     import('../engine/load-ceremony-script.ts'),
     import('../../core/documents/yaml.ts'),

@@ -8,7 +8,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate drill',
-      text: 'a threshold of custodians submit their shares as a test; the custodian roster records who was verified',
+      text: 'tests the share of every custodian who is present, at least a threshold; the custodian roster records who was verified',
     },
     { command: 'quorate drill ceremonies/drill.yaml', text: 'from a reviewed script' },
   ],

@@ -27,7 +27,7 @@ export async function runRotationCommand(
   verb: 'rotate-root-key' | 'rotate-recovery-key',
   values: Values,
   file: string | undefined,
-): Promise<undefined> {
+): Promise<number | undefined> {
   warnAboutOptionsWithScript(context, file, values, ['custodian', 'threshold', 'auto-unseal']);
   if (file !== undefined) return runCeremonyCommand(context, verb, values, { file, flags: () => ({}) });
   const { custodian: custodianFlags = [], threshold } = values;

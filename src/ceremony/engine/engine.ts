@@ -31,6 +31,8 @@ import { listParticipants } from '../../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../../record/recorder.ts';
 import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
 import { isRunningWithoutToken } from '../root-generation/unauthenticated-endpoints.ts';
+import { applyCorrectedRestartCommand, buildRestartCommandEvents } from './corrected-restart-command.ts';
+import { type DrillSummary, summariseDrill } from '../../record/drill-results.ts';
 import { withRecordFolderLock } from './record-folder-lock.ts';
 import {
   findUnrecordedParticipants,
@@ -55,6 +57,8 @@ export interface CeremonyEnvironment extends Omit<CeremonyContext, 'folder' | 'e
   readonly accepted: ReadonlyMap<string, string>;
   /** Asks the administrator a yes/no question; undefined without a terminal. */
   readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
+  /** For a resumed ceremony: replaces the script's restart command from now on. */
+  readonly restartCommand?: string | undefined;
   /** Called before each step, for the printed script. */
   readonly onStep?: (number: number, step: CeremonyStep, steps: number) => void;
 }
@@ -68,6 +72,7 @@ export interface CeremonyOutcome {
   /** The participants named in the record, who can sign it. */
   readonly signers: readonly string[];
   readonly issued?: readonly IssuedShareSet[];
+  readonly drill?: DrillSummary;
 }
 
 interface StartOptions {
@@ -177,6 +182,8 @@ async function reopenRecordAndRun(
     });
     const expected = listParticipantEvents(loaded.script, environment);
     for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
+    for (const event of buildRestartCommandEvents(loaded.script, recorder.lines, environment.restartCommand))
+      await recorder.append(event);
     return await withErrorRecording(recorder, () => runPreflightAndSteps(loaded, environment, recorder, folder));
   } finally {
     await recorder.close();
@@ -190,7 +197,10 @@ async function runPreflightAndSteps(
   folder: string,
 ): Promise<CeremonyOutcome> {
   const { kind } = loaded;
-  const script = addRosterSshKeys(loaded.script, environment.roster);
+  const corrected = applyCorrectedRestartCommand(loaded.script, recorder.lines);
+  if (corrected !== loaded.script)
+    environment.people.say(`The corrected restart command is: ${corrected['restart-command'] ?? ''}`);
+  const script = addRosterSshKeys(corrected, environment.roster);
   // Steps started in earlier sessions.
   const startedSteps = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
   // Once a step has started, the minimum remaining validity of keys counts from the day the ceremony was opened.
@@ -354,7 +364,7 @@ function listParticipantEvents(
 
 function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): CeremonyOutcome {
   const signers = listParticipants(lines).map(({ name }) => name);
-  return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines) };
+  return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines), ...summariseDrill(lines) };
 }
 
 /** Lists the output files that the record refers to. */

@@ -2,18 +2,17 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withActiveNodeChangeDetection } from '../../ceremony-protocol/cluster/active-node.ts';
 import { withLockReleaseOnError, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
-import { runShareDrill } from '../rotation/test-shares-with-trial-rekey.ts';
+import { testEveryShare } from './drill/test-every-share.ts';
 import { RotationOperation, type KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { detectKeyRotationKind, runRotationPreflight } from '../rotation/preflight.ts';
-import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { buildDrillClosingEvent, DRILL_CHECK, listDrilledShares, summariseDrill } from '../../record/drill-results.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
 import { saveRosterInRecordFolder } from '../engine/save-roster.ts';
-import { markSharesVerified } from '../../ceremony-protocol/roster/roster.ts';
+import { findRosterEntryByCustodian, markSharesVerified } from '../../ceremony-protocol/roster/roster.ts';
 import { fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { apiCall } from '../../vault/api/node-vault-commands.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { wrapLines } from '../../core/text-layout.ts';
 import { type DrillScript, DRILL_FORMAT } from '../../ceremony-protocol/scripts/drill.ts';
 
 /** Verifies that the shares of the custodians present are valid, without changing the cluster's keys. */
@@ -31,62 +30,64 @@ export const drillCeremony: CeremonyKind<DrillScript> = {
   ],
 };
 
-const DRILL_CHECK = 'drill';
-
-function readVerifiedCustodians(run: CeremonyContext): readonly string[] | undefined {
-  const check = findRecordedChecks(run.events, DRILL_CHECK).findLast(({ ok }) => ok);
-  if (check === undefined) return undefined;
-  return String(check.facts?.['givers'] ?? '')
-    .split(', ')
-    .filter((name) => name !== '');
-}
-
 function drillStep(): CeremonyStep {
   return {
     id: 'drill',
     title: 'custodians submit their shares; the servers verify and then discard them',
     who: 'custodians',
-    done: (run) => readVerifiedCustodians(run) !== undefined,
+    done: (run) => findRecordedChecks(run.events, DRILL_CHECK).some(({ ok }) => ok),
     async run(run) {
       const purpose = detectKeyRotationKind(await fetchClusterStatus(run));
-      const before = await describeKeyState(run, purpose);
-      const { givers } = await runShareDrill(run, purpose, getCurrentShareSet(run, 'the shares'));
-      const after = await describeKeyState(run, purpose);
-      if (before !== after) {
+      const before = await readKeyState(run, purpose);
+      await testEveryShare(run, { purpose, shares: before.shares, threshold: before.threshold });
+      const after = await readKeyState(run, purpose);
+      if (before.text !== after.text) {
         throw new QuorateError(
           'server-response',
           "the cluster's share counts, rotation status or keyring term changed during the drill",
           {
-            hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
+            hint: `Before: ${before.text}. After: ${after.text}. Check which other operation ran at the same time.`,
           },
         );
       }
-      // No custodian is identified if every remote custodian's response or receipt was lost.
-      const names = givers.join(', ') || 'unidentified custodians';
-      await run.record({
-        event: 'check',
-        code: DRILL_CHECK,
-        ok: true,
-        finding: `these custodians' shares are valid: ${names}`.slice(0, 390),
-        facts: { givers: givers.join(', ').slice(0, 390), unchanged: after },
-      });
-      const result = `Drill passed. The servers accepted the shares of ${names}.`;
-      for (const line of wrapLines(result, 80, '  ')) run.people.say(line);
+      await run.record(buildDrillClosingEvent(run.events, after.text));
+      await reportResults(run);
     },
   };
 }
 
-/** Describes the state that a drill must not change: share counts, rotation status and keyring term. */
-async function describeKeyState(run: CeremonyContext, purpose: KeyRotationKind): Promise<string> {
+async function reportResults(run: CeremonyContext): Promise<void> {
+  const { proved = [], rejected = [] } = summariseDrill(run.events).drill ?? {};
+  // No custodian is identified if every remote custodian's response or receipt was lost.
+  const accepted = `The servers accepted the shares of ${proved.join(', ') || 'unidentified custodians'}.`;
+  run.people.say(rejected.length === 0 ? `  Drill passed. ${accepted}` : `  ${accepted}`);
+  if (rejected.length > 0) {
+    run.people.say(
+      `  NOT VALID: the share of ${rejected.join(', ')}. Check each for a typing error or an old generation. If a valid share is lost, rotate the shares.`,
+    );
+  }
+  const untested = (run.roster?.shares ?? [])
+    .map(({ holder }) => holder)
+    .filter((holder) => !proved.includes(holder) && !rejected.includes(holder));
+  if (untested.length === 0) return;
+  for (const holder of untested) await run.record({ event: 'note', text: `the share of ${holder} was not tested` });
+  run.people.say(`  Not tested: ${untested.join(', ')}. Include them in the next drill.`);
+}
+
+/** Reads the state that a drill must not change: share counts, rotation status and keyring term. */
+async function readKeyState(
+  run: CeremonyContext,
+  purpose: KeyRotationKind,
+): Promise<{ readonly shares: number; readonly threshold: number; readonly text: string }> {
   return withActiveNodeChangeDetection(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();
     const { shares, threshold } = await leadership.peer.sealStatus({ signal: run.signal });
     const response = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });
     const { term } = getResponseData(response);
-    return (
+    const text =
       `${threshold} of ${shares} shares, ${required} required, ` +
-      `${started ? 'a rotation' : 'no rotation'} in progress, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`
-    );
+      `${started ? 'a rotation' : 'no rotation'} in progress, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`;
+    return { shares, threshold, text };
   });
 }
 
@@ -102,10 +103,13 @@ function rosterStep(): CeremonyStep {
         await run.record({ event: 'note', text: 'this cluster has no roster' });
         return;
       }
-      await saveRosterInRecordFolder(
-        run,
-        markSharesVerified(roster, readVerifiedCustodians(run) ?? [], run.tools.now()),
-      );
+      let marked = roster;
+      for (const { holder, fingerprint, ok, time } of listDrilledShares(run.events)) {
+        // A drill that is resumed after a rotation has tested the custodian's previous share.
+        const listed = findRosterEntryByCustodian(roster, holder)?.fingerprint.sha256;
+        if (ok && fingerprint === listed) marked = markSharesVerified(marked, [holder], new Date(time));
+      }
+      await saveRosterInRecordFolder(run, marked);
     },
   };
 }

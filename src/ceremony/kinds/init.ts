@@ -1,4 +1,5 @@
 import type { CeremonyKind, PreflightContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { listAuditDeviceNotices } from '../plan/audit-device-notices.ts';
 import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import {
@@ -149,6 +150,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
       ...checkThresholdPolicy(script.shares, script.threshold, policy),
       ...checkBreakGlassAccess(script),
       ...checkAuditDevice(script, statuses),
+      ...listAuditDeviceNotices(script['first-writes']),
       ...warnIfCustodianTokenRoleMissing(script, run),
       ...(await checkNestedSeals(script, signal, enter)),
       ...(script.namespace === undefined ? [] : await checkCeremonyLockBeforeNamespaceInit(run)),

@@ -7,6 +7,8 @@ import { getCeremonyOpenedEvent } from '../../record/events.ts';
 import { withActivePeerSession } from '../../ceremony-protocol/cluster/active-node.ts';
 import { saveRosterInRecordFolder } from '../engine/save-roster.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
+import type { Roster } from '../../ceremony-protocol/roster/schema.ts';
+import { savePostRotationSnapshot } from '../rotation/post-rotation-snapshot.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
 import { cancelStaleKeyOperations } from '../rotation/cancel-stale-rekey-or-generate-root.ts';
@@ -158,9 +160,11 @@ function finishMigrationStep(script: MigrateSealScript): CeremonyStep {
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       await verifyOldDataReadable(run);
       for (const text of formatMigrationNotes(script)) await recordAndShowNote(run, text);
-      const { roster } = run;
-      if (roster === undefined) return;
-      await saveRosterInRecordFolder(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
+      const seal = script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery';
+      const roster: Roster | undefined = run.roster && { ...run.roster, seal };
+      const obsolete = 'the snapshots from before this migration';
+      await savePostRotationSnapshot(run, { snapshot: script.snapshot, roster, obsolete });
+      if (roster !== undefined) await saveRosterInRecordFolder(run, roster);
     },
   };
 }
@@ -189,7 +193,7 @@ async function verifyOldDataReadable(run: CeremonyContext): Promise<void> {
 }
 
 function formatMigrationNotes({ from, to }: MigrateSealScript): readonly string[] {
-  const snapshot = `This snapshot and all older ones need ${from === SHAMIR_SEAL_TYPE ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
+  const snapshot = `Snapshots from before this migration need ${from === SHAMIR_SEAL_TYPE ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
   if (to === SHAMIR_SEAL_TYPE)
     return ['The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.', snapshot];
   return [

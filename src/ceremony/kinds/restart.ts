@@ -23,7 +23,7 @@ export const restartCeremony: CeremonyKind<RestartScript> = {
   steps(script): readonly CeremonyStep[] {
     const rolling = new RollingRestart(script);
     const { 'to-version': target, 'restart-command': command } = script;
-    const restartMethod = `${target === undefined ? 'restarted' : `upgraded to ${target}`} by ${command === undefined ? 'an operator' : "the script's command"}`;
+    const restartMethod = `${target === undefined ? 'restarted' : `upgraded to ${target}`} by ${command === undefined ? 'an operator' : 'the restart command'}`;
     const restarts: readonly CeremonyStep[] = [
       {
         id: 'prove',

@@ -11,6 +11,7 @@ import {
   withActivePeerSession,
 } from '../../ceremony-protocol/cluster/active-node.ts';
 import { applyRootTokenPlan, isRootTokenPlanApplied } from '../plan/apply-root-token-plan.ts';
+import { listAuditDeviceNotices } from '../plan/audit-device-notices.ts';
 import { diffPlanAgainstServer } from '../plan/diff-against-server.ts';
 import type { RootTokenPlan } from '../../ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { findRecordedChecks } from '../../record/events.ts';
@@ -66,6 +67,7 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
       ...checkSameVersion(statuses),
       ...checkClockSkew(statuses, run.policy),
       ...(await checkSingleLeader(run)),
+      ...listAuditDeviceNotices(script.plan),
     ];
     if (generalFindings.filter(isErrorFinding).some(({ code }) => code === 'leader')) return generalFindings;
     // In a namespace, root generation always needs a token.

@@ -17,6 +17,8 @@ export interface SharePromptDetails {
   /** True if the shares issued by this ceremony are requested, not the previous ones. */
   readonly isNew?: boolean;
   readonly holders?: readonly string[];
+  /** True if the threshold has been reached, and a further share is only tested. */
+  readonly isOptional?: boolean;
   /** Paths of issued share files by holder, if they are on this machine, as in an init. */
   readonly issued?: ReadonlyMap<string, string>;
 }

@@ -3,6 +3,8 @@ import { fieldMatchesReadBack } from '../../core/documents/diff.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+import { describeUnprovedAuditDevice } from './audit-device-notices.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
@@ -43,6 +45,8 @@ export async function applyCeremonyScriptApiWrites(
       fields: Object.keys(data).sort(),
       status: 200,
     });
+    const unproved = describeUnprovedAuditDevice({ path, data });
+    if (unproved !== undefined) await recordAndShowNote(run, unproved);
     const compare = (): Promise<string> => findDifferingFields(session, path, data);
     // An unreadable path may not have existed before, so it is no evidence of a stale read.
     const isStale = (current: string): boolean => current === before && isDifference(current);

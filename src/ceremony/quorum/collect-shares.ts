@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { promptForShare } from '../shares/share-prompt.ts';
+import { nameShareHolder, promptForShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import {
   type ShareRosterMatch,
@@ -83,9 +83,10 @@ export async function collectShares(
       const isCounted = outcome.kind === 'counted' || outcome.kind === 'again';
       if (isCounted || outcome.kind === 'complete') {
         run.people.say(`  accepted${holder === undefined ? '' : ` from ${holder}`} (share ${submitted.share.x})`);
+        options.onAccepted?.(submitted);
       }
       if (outcome.kind === 'complete') {
-        return { kind: 'complete', made: outcome.made, givers: [...present, holder ?? `x ${submitted.share.x}`] };
+        return { kind: 'complete', made: outcome.made, givers: [...present, nameShareHolder(submitted)] };
       }
       if (lastShareHooks?.decides === true) {
         if (outcome.kind === 'unclear') return { kind: 'open', why: outcome.why };

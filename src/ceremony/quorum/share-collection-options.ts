@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { SharePromptOptions } from '../shares/share-prompt.ts';
+import type { SharePromptOptions, SubmittedShare } from '../shares/share-prompt.ts';
 import type { CustodianTask } from '../../ceremony-protocol/messages/custodian-task.ts';
 import type {
   QuorumOperationResult,
@@ -16,6 +16,8 @@ export interface ShareCollectionOptions {
   readonly refusalIsAnswer?: boolean;
   /** The part of the result that only the last custodian receives, and of which the server keeps no copy. */
   readonly awaits?: keyof QuorumOperationResult;
+  /** Called with each local share that the server counted, before the share is wiped. */
+  readonly onAccepted?: ((submitted: SubmittedShare) => void) | undefined;
   /** Hooks for an operation whose last share has an immediate effect. */
   readonly last?: LastShareHooks;
 }

@@ -1,6 +1,11 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../../ceremony-protocol/cluster/active-node.ts';
-import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
+import {
+  filterRecordLines,
+  findRecordedChecks,
+  type RecordLine,
+  type RecordLineByEventName,
+} from '../../record/events.ts';
 import { VALID_SHARE_SET_CHECK } from '../../record/issued-shares.ts';
 import { getStartedKeyOperationNonce } from '../quorum/start-rekey-or-generate-root.ts';
 
@@ -141,4 +146,13 @@ function findRecordedValidSet(events: readonly RecordLine[]): OldOrNewSharesVerd
   if (check === undefined) return undefined;
   const { set, by } = check.facts ?? {};
   return set === 'new' || set === 'old' ? { set, by: String(by) } : undefined;
+}
+
+/** Code of the check that shows that the new key was verified. */
+export const NEW_KEY_VERIFIED_CHECK = 'cold';
+
+/** Returns the last snapshot under the old keys. A snapshot that follows the new key's verification has the new keys. */
+export function findPreRotationSnapshot(lines: readonly RecordLine[]): RecordLineByEventName<'snapshot'> | undefined {
+  const verifiedSeq = findRecordedChecks(lines, NEW_KEY_VERIFIED_CHECK).find(({ ok }) => ok)?.seq ?? Infinity;
+  return filterRecordLines(lines, 'snapshot').findLast(({ seq }) => seq < verifiedSeq);
 }

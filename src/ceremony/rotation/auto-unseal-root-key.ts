@@ -20,6 +20,7 @@ import {
   runWhenLeaderElected,
 } from './resolve-unknown-outcome.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { savePostRotationSnapshot } from './post-rotation-snapshot.ts';
 import { ensureRecentSnapshot } from './pre-rotation-snapshot.ts';
 import { withLockReleaseOnFailure, createRotationLockStep } from './rotation-step-list.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
@@ -49,7 +50,7 @@ export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly Ceremony
     rotateStep(plan),
     resolveOutcomeStep(plan),
     restartStep(plan),
-    finishStep(),
+    finishStep(plan),
   ]);
 }
 
@@ -180,7 +181,7 @@ function restartStep(plan: AutoPlan): CeremonyStep {
   };
 }
 
-function finishStep(): CeremonyStep {
+function finishStep({ snapshot }: AutoPlan): CeremonyStep {
   return {
     id: 'finish',
     title: 'check that no key operation is in progress, and that all peers are in one cluster',
@@ -191,6 +192,8 @@ function finishStep(): CeremonyStep {
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       for (const text of LIMITATION_NOTES) await recordAndShowNote(run, text);
+      const obsolete = 'the snapshots from before this rotation';
+      await savePostRotationSnapshot(run, { snapshot, roster: run.roster, obsolete });
     },
   };
 }

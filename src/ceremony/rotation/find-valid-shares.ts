@@ -1,7 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../../ceremony-protocol/cluster/active-node.ts';
-import { type OldOrNewSharesVerdict, recordNoValidShares, hasSameLeaderSinceLastShare } from './attempt-state.ts';
+import {
+  findPreRotationSnapshot,
+  type OldOrNewSharesVerdict,
+  recordNoValidShares,
+  hasSameLeaderSinceLastShare,
+} from './attempt-state.ts';
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
@@ -170,8 +175,7 @@ function lostRecoveryKeyError(run: CeremonyContext): QuorateError {
 
 /** Formats the hint with the command that restores the state from before the rotation's final request. */
 export function formatRestoreHint(run: CeremonyContext, subject: string): string {
-  const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
-  const file = snapshot?.event === 'snapshot' ? snapshot.file : "taken before the rotation's final request";
+  const file = findPreRotationSnapshot(run.events)?.file ?? "taken before the rotation's final request";
   return `To restore ${subject} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
 }
 

@@ -188,7 +188,7 @@ async function checkAuditDevices(session: PeerSession): Promise<PreflightFinding
       denied ? 'the token is not allowed to list audit devices' : 'the server has no working audit device',
       denied
         ? "Grant the token's policy read and sudo on sys/audit."
-        : 'Enable an audit device on every peer, with the same stanza.',
+        : 'Enable an audit device on every peer, with the same stanza. Every peer must be able to write the log file.',
     ),
   ];
 }

@@ -11,6 +11,7 @@ import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
 import { RotationOperation, type KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
 import { buildRotatedRoster, type RotationPlan } from './plan.ts';
+import { savePostRotationSnapshot } from './post-rotation-snapshot.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../../ceremony-protocol/messages/custodian-receipt.ts';
@@ -22,16 +23,16 @@ const OLD_SHARES_CHECK_CODE = 'old-shares';
 /** Notes for the report on the limits of a rotation's protection. */
 const PROTECTION_LIMITS: Readonly<Record<KeyRotationKind, readonly string[]>> = {
   'rotate-root-key': [
-    'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
+    'The old shares still decrypt snapshots from before this rotation.',
     'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
   ],
   'rotate-recovery-key': [
-    'The old recovery shares are valid again on a cluster restored from a snapshot taken before this rotation. Keep them only as long as those snapshots.',
+    'The old recovery shares are valid again on a cluster restored from a snapshot taken before this rotation.',
     'The root key and the keyring are unchanged. After a compromise, also rotate the root key, and run rotate-keyring.',
   ],
 };
 
-/** Verifies that the old shares are rejected, cleans up, and writes the roster of the new custodians. */
+/** Verifies that the old shares are rejected, cleans up, saves a new snapshot, and writes the roster of the new custodians. */
 export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: RETIRE_OLD_SHARES_STEP,
@@ -50,8 +51,11 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
       await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       for (const text of PROTECTION_LIMITS[plan.purpose]) await recordAndShowNote(run, text);
+      const roster = buildRotatedRoster(run, plan);
+      const obsolete = 'the old shares and the snapshots from before this rotation';
+      await savePostRotationSnapshot(run, { snapshot: plan.snapshot, roster, obsolete });
       await warnToRotateClusterRootKey(run);
-      await saveRosterInRecordFolder(run, buildRotatedRoster(run, plan));
+      await saveRosterInRecordFolder(run, roster);
     },
   };
 }

@@ -2,12 +2,19 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
 import type { KeyRotationKind } from '../../ceremony-protocol/operations/rotation-api.ts';
+import type { ShareCollectionOptions } from '../quorum/share-collection-options.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { cancelStaleKeyOperations } from './cancel-stale-rekey-or-generate-root.ts';
 import { withStartedRotation } from './start-and-cancel-rotation.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { findDrillKeys, checkDrillKeys } from '../remote/drill-keys.ts';
 import { type RotationPlan, listCustodianPgpKeys } from './plan.ts';
+
+interface DrillOptions extends Pick<ShareCollectionOptions, 'refusalIsAnswer' | 'onAccepted'> {
+  readonly tolerate?: boolean;
+  /** The rotation of which this drill is a part. */
+  readonly plan?: RotationPlan;
+}
 
 interface DrillResult {
   readonly opens: boolean;
@@ -18,19 +25,19 @@ interface DrillResult {
 /**
  * Tests a set of shares without changing the cluster: starts a rotation with verification, and cancels it once the
  * server has accepted the shares.
- * @param options.plan the rotation of which this drill is a part.
  */
 export async function runShareDrill(
   run: CeremonyContext,
   purpose: KeyRotationKind,
   set: ShareSet,
-  options: { readonly refusalIsAnswer?: boolean; readonly tolerate?: boolean; readonly plan?: RotationPlan } = {},
+  options: DrillOptions = {},
 ): Promise<DrillResult> {
   const { keys, threshold } = await chooseTestShareRecipients(run, options.plan);
   const request = { shares: keys.length, threshold, pgpKeys: keys.map((key) => key.binaryBase64), backup: false };
   const attempt = async (started: StartedRotation): Promise<DrillResult> => {
     const outcome = await collectCurrentShares(run, started, set, {
       refusalIsAnswer: options.refusalIsAnswer ?? false,
+      onAccepted: options.onAccepted,
     });
     const { operation, nonce } = started;
     const issued = outcome.kind === 'complete' ? outcome.made.issued : undefined;

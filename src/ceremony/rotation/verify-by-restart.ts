@@ -5,7 +5,7 @@ import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { tryFetchSealStatus, fetchClusterStatus } from '../../ceremony-protocol/cluster/peer-status.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
-import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { getCurrentRotationAttempt, NEW_KEY_VERIFIED_CHECK } from './attempt-state.ts';
 import { runShareDrill } from './test-shares-with-trial-rekey.ts';
 import { createNoValidSharesError } from './find-valid-shares.ts';
 import { getNewShareSet, type RotationPlan } from './plan.ts';
@@ -18,7 +18,6 @@ const RESTART_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 500;
 const MAX_RESTART_PROMPTS = 5;
 const STATUS_TIMEOUT_MS = 5000;
-const NEW_KEY_VERIFIED_CHECK = 'cold';
 
 /** Verifies the new shares conclusively, by unsealing a restarted peer that has only the data on its disk. */
 export function createRestartTestStep(plan: RotationPlan): CeremonyStep {

@@ -26,6 +26,9 @@ export interface SubmittedShare {
   readonly admission: ShareRosterMatch;
 }
 
+/** Returns the share's custodian or, if the roster names none, its x-coordinate. */
+export const nameShareHolder = ({ share, admission }: SubmittedShare): string => admission.holder ?? `x ${share.x}`;
+
 export interface SharePrompt extends Omit<SharePromptDetails, 'cluster'> {
   /** Whether the only share of a 1 of 1 is expected, which has no x-coordinate. */
   readonly single: boolean;
@@ -34,7 +37,7 @@ export interface SharePrompt extends Omit<SharePromptDetails, 'cluster'> {
 }
 
 /** Errors that end the prompt loop. After any other error, the custodian can enter another share. */
-const FATAL_ERROR_CODES = new Set<string>(['cancelled', 'bug', 'terminal-needed', 'deadline-passed']);
+export const FATAL_ERROR_CODES = new Set<string>(['cancelled', 'bug', 'terminal-needed', 'deadline-passed']);
 
 /**
  * Prompts until a valid share is entered; returns null if none is offered. Rejected input never leaves this machine.

@@ -6,9 +6,11 @@ import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { startLoadBalancer } from '../../support/load-balancer.ts';
+import { itOn } from '../../support/only-on.ts';
+import { unwrap } from '../../support/operations.ts';
 import { type Ended, errorCode, quorateHere } from '../../support/quorate.ts';
 import { FLAVOUR, SERVER } from '../../support/server.ts';
-import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
+import { asks, finishDrill, typeQuorate, typeShare } from '../../support/typing.ts';
 
 /** From a cluster as `operator init` leaves it to a drill, by what quorate itself tells people to type. */
 
@@ -97,6 +99,13 @@ describe(`quorate adopt on ${SERVER}`, () => {
       expect((await stat(join(folder, 'prod-login.secret-id'))).mode & 0o777).toBe(0o600);
     });
 
+    itOn('vault')('says before and after that every peer must be able to write the audit log', async () => {
+      await callPeer(live.cluster, 0, 'DELETE', 'sys/audit/file', { token: live.rootToken });
+      const { stdout, stderr } = await run('adopt --yes --cluster prod --audit-file audit.log');
+      expect(unwrap(stderr)).toMatch(/must be writable .* on every peer.* written +sys\/audit\/file/);
+      expect(unwrap(stdout)).toMatch(/on every peer; this is not proved for standbys.*vault operator step-down/);
+    });
+
     it('is content when it runs again', async () => {
       const before = await readFile(join(folder, 'quorate.yaml'), 'utf8');
       const { file, changes } = resultOf(await run('adopt --yes --cluster prod --format json'));
@@ -138,6 +147,7 @@ describe(`quorate adopt on ${SERVER}`, () => {
       terminal.enter('y');
       for (const [turn, share] of live.shares.slice(0, 2).entries())
         await typeShare(terminal, `${turn + 1} of 2`, share);
+      await finishDrill(terminal);
       expect((await terminal.exit).code, terminal.screen()).toBe(0);
       expect(terminal.screen()).toMatch(/Drill passed\.[^]*Complete\./);
     });

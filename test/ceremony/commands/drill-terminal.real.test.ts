@@ -1,13 +1,16 @@
+import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
-import { layDesk, rosterOf } from '../../support/desk.ts';
+import { loadRoster } from '../../../src/ceremony-protocol/roster/roster.ts';
+import { shareFiles } from '../../support/sealed.ts';
+import { lastRecord, layDesk, rosterOf } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';
 import { PASSWORD, passwordFor } from '../../support/password.ts';
 import { MAIN } from '../../support/quorate.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import { openTerminal, type TestTerminal } from '../../support/terminal.ts';
-import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
+import { asks, finishDrill, typeQuorate, typeShare } from '../../support/typing.ts';
 import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 const shared = sharedCluster({ peers: 1 });
@@ -72,6 +75,7 @@ describe('quorate drill at a terminal, with a password that is typed', () => {
     await give(terminal, 2, two);
     await terminal.waitFor(asks('Password'));
     terminal.enter(PASSWORD);
+    await finishDrill(terminal);
     const { code } = await terminal.exit;
     expect(code, terminal.screen()).toBe(0);
     await expectNothingLeft();
@@ -86,6 +90,7 @@ describe('quorate drill at a terminal, with a password that is typed', () => {
     terminal.enter(PASSWORD);
     await give(terminal, 1, one);
     await give(terminal, 2, two);
+    await finishDrill(terminal);
     expect((await terminal.exit).code, terminal.screen()).toBe(0);
     await expectNothingLeft();
   });
@@ -107,11 +112,44 @@ describe('quorate drill at a terminal, with a password that is typed', () => {
     // A key shows the question again.
     terminal.press('down', 'up');
     await give(terminal, 2, two);
+    await finishDrill(terminal);
     await terminal.waitFor(/^ready>$/m);
     terminal.enter('exit $?');
     expect((await terminal.exit).code, terminal.screen()).toBe(0);
     expect(terminal.screen()).not.toContain('Password');
     await expectNothingLeft();
+  });
+
+  it('tests the share of a custodian beyond the threshold, typed or in a file', async () => {
+    const { shares } = shared();
+    const expectAllProved = async (terminal: TestTerminal, since: number): Promise<void> => {
+      expect((await terminal.exit).code, terminal.screen()).toBe(0);
+      const roster = await loadRoster(join((await lastRecord(folder)).folder, 'roster.yaml'));
+      expect(roster.shares.map((one) => Date.parse(one['proved-at'] ?? '') > since)).toEqual([true, true, true]);
+      await expectNothingLeft();
+    };
+    const [typedAt, typed] = [Date.now(), open('drill')];
+    await typed.waitFor(asks('Password'));
+    typed.enter(PASSWORD);
+    for (const number of [1, 2]) await give(typed, number, shares[number - 1] ?? '');
+    await typed.waitFor(asks('Another share to test'));
+    typed.press('down', 'enter');
+    await typed.waitFor(asks('.*\\(hidden'));
+    typed.enter(shares[2] ?? '');
+    await expectAllProved(typed, typedAt);
+
+    const [givenAt, given] = [Date.now(), open('drill', ...(await shareFiles(folder, shares)))];
+    await given.waitFor(asks('Password'));
+    given.enter(PASSWORD);
+    await expectAllProved(given, givenAt);
+  });
+
+  it('exits with status 5 if a further share file is not a current share', async () => {
+    const terminal = open('drill', ...(await shareFiles(folder, shared().shares.with(2, `${'ab'.repeat(32)}01`))));
+    await terminal.waitFor(asks('Password'));
+    terminal.enter(PASSWORD);
+    expect((await terminal.exit).code, terminal.screen()).toBe(5);
+    expect(terminal.screen()).toMatch(/NOT VALID[^]*Not tested: [^]*Complete\./);
   });
 
   // At Ctrl-C: interrupted.real.test.ts.

@@ -9,7 +9,7 @@ import { errorCode, quorate, quorateHere } from '../../support/quorate.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
-import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
+import { asks, finishDrill, typeQuorate, typeShare } from '../../support/typing.ts';
 import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 const shared = sharedCluster({ peers: 1 });
@@ -52,6 +52,7 @@ const open = (...args: readonly string[]): TestTerminal => typeQuorate(args, { c
 async function give(terminal: TestTerminal): Promise<void> {
   for (const [index, share] of shared().shares.slice(0, 2).entries())
     await typeShare(terminal, `${index + 1} of 2`, share);
+  await finishDrill(terminal);
 }
 
 /** Answers up to a question, which is left open. */

@@ -1,7 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { findRecordedChecks } from '../../../src/record/events.ts';
+import { CEREMONY_SCRIPT_FILE } from '../../../src/record/folder.ts';
 import {
   administrate,
   expectNothingOf,
@@ -118,6 +120,39 @@ describe('quorate restart, with unseal shares', () => {
     const seen = await readFile(join(desk.folder, 'seen'), 'utf8');
     expect(seen.split('\n')).toEqual(expect.arrayContaining(['QUORATE_PEER=peer-2', 'QUORATE_PEER_HOST=127.0.0.1']));
     expect(seen).not.toContain(desk.env['VAULT_TOKEN']);
+  });
+
+  it('takes a corrected command on resume, and does not take a late answer for the restart', async () => {
+    const standby = ((await leader(live)) + 1) % 3;
+    const failed = await desk.run(
+      'restart',
+      '--restart-command',
+      'exit 3',
+      '--only',
+      `peer-${standby + 1}`,
+      ...desk.shares,
+    );
+    expect(unwrap(failed.stderr)).toContain('add --restart-command COMMAND to quorate ceremony resume');
+
+    let restarting: Promise<void> | undefined;
+    onRestart = async (index) => {
+      const { pid } = live.cluster.peers[index] ?? {};
+      if (pid === undefined) throw new Error('the peer is not running');
+      process.kill(pid, 'SIGSTOP');
+      await sleep(2500);
+      process.kill(pid, 'SIGCONT');
+      restarting = sleep(3000).then(() => live.cluster.restart(index));
+    };
+    const resumed = await desk.resume(...command, ...desk.shares);
+    await restarting;
+    expect(resumed.status, resumed.stderr).toBe(0);
+    expect([restarted, await standings(live)]).toEqual([[standby], [OPEN, OPEN, OPEN]]);
+    const { folder, lines } = await lastRecord(desk.folder);
+    expect(lines.filter(({ event }) => event === 'exception')).toMatchObject([
+      { expected: 'the restart command: exit 3', decision: `continued with the restart command: ${command[1]}` },
+    ]);
+    expect(await readFile(join(folder, CEREMONY_SCRIPT_FILE), 'utf8')).toContain('exit 3');
+    expect(await faultsOf(folder)).toEqual([]);
   });
 
   it('has remote custodians prove their shares, and unseal the restarted peer themselves', async () => {

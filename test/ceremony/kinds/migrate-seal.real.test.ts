@@ -7,6 +7,7 @@ import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster, waitForAll, waitForVoters } from '../../support/cluster.ts';
+import { readSnapshotManifest } from '../../../src/ceremony/snapshot/manifest.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { codeOf } from '../../support/errors.ts';
 import { installed, oneToken, sealTokens, severalTokens, type Stanza } from '../../support/kms.ts';
@@ -112,6 +113,8 @@ describe('migrate-seal on three peers', () => {
     const next = await ceremony.roster();
     expect(next).toMatchObject({ seal: 'recovery', generation: 1, threshold: 2 });
     expect(next.shares).toEqual(roster.shares);
+    const saved = events.findLast((one) => one.event === 'snapshot');
+    expect(await readSnapshotManifest(saved?.file ?? '')).toMatchObject({ seal: AUTO_SEAL, roster: next });
     roster = next;
     await opensCold(live, AUTO_SEAL);
   });

@@ -35,6 +35,10 @@ describe('rotate-recovery-key', () => {
     const notes = events.flatMap((one) => (one.event === 'note' ? [one.text] : [])).join('\n');
     expect(notes).toContain('The root key and the keyring are unchanged');
     expect(notes).not.toContain('old root key');
+    expect(events.find((one) => one.event === 'check' && one.code === 'new-snapshot')).toMatchObject({
+      ok: true,
+      facts: { generation: 2 },
+    });
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
     // The threshold rises from 2 to 3, so too few old custodians attend for a test of their shares.
     expect(events.filter((one) => one.event === 'check' && one.code === 'old-shares')).toEqual([]);

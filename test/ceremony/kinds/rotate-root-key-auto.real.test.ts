@@ -76,7 +76,8 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
     const events = await eventsOf(ceremony.folder);
     expect(liveBy(events)).toBe('the reply');
     expect(events.some((one) => one.event === 'share.issued')).toBe(false);
-    expect(events.filter((one) => one.event === 'snapshot')).toHaveLength(1);
+    // One from before the rotation, and one under the new root key.
+    expect(events.filter((one) => one.event === 'snapshot')).toHaveLength(2);
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
     expect(await underWay(live)).toEqual([]);
     await expectAutoUnseal(live, 'before');

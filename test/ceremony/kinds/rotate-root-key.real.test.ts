@@ -1,7 +1,9 @@
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { RecordLine } from '../../../src/record/events.ts';
+import { findPreRotationSnapshot } from '../../../src/ceremony/rotation/attempt-state.ts';
+import { readSnapshotManifest } from '../../../src/ceremony/snapshot/manifest.ts';
+import { filterRecordLines, type RecordLine } from '../../../src/record/events.ts';
 import type { Roster } from '../../../src/ceremony-protocol/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
@@ -108,6 +110,12 @@ describe('rotate-root-key on three peers', () => {
     expect(next.previous?.map(({ holder }) => holder)).toEqual(HOLDERS);
     const events = await judge(ceremony);
     expect(liveBy(events)).toBe('the reply');
+    const saved = filterRecordLines(events, 'snapshot').at(-1);
+    expect(await readSnapshotManifest(saved?.file ?? '')).toMatchObject({ digest: saved?.digest, roster: next });
+    const advice = filterRecordLines(events, 'note').filter(({ text }) => text.includes('destroy the old shares'));
+    expect(advice.map(({ seq }) => seq > (saved?.seq ?? Infinity))).toEqual([true]);
+    // A recovery must never take the new snapshot for the one that the old shares unseal.
+    expect(findPreRotationSnapshot(events)).toEqual(filterRecordLines(events, 'snapshot').at(-2));
     expect(events.some((one) => one.event === 'snapshot' && one.size > 1000 && dirname(one.file) === folder)).toBe(
       true,
     );

@@ -66,7 +66,8 @@ describe('a drill on three peers', () => {
   }
 
   it('proves who opens the cluster, writes it on the roster, and changes nothing', async () => {
-    const ceremony = await prepareRotation({ live, script: DRILL, roster });
+    const withoutCleo = (_: unknown, number: number) => Promise.resolve(number === 3 ? null : undefined);
+    const ceremony = await prepareRotation({ live, script: DRILL, roster, onShare: withoutCleo });
     const { folder, signers } = await ceremony.start();
     expect(await faultsOf(folder)).toEqual([]);
     expect(signers).toEqual(expect.arrayContaining(['Alice', 'Bo']));

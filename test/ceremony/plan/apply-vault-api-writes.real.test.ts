@@ -225,12 +225,13 @@ describeOn('vault')('first writes on HashiCorp Vault', () => {
     ];
     const first = room();
     await applyCeremonyScriptApiWrites(first.run, session, writes);
-    expect(names(first.events)).toEqual(writes.map(() => 'write'));
+    expect(names(first.events)).toEqual(writes.map(() => 'write').toSpliced(1, 0, 'note'));
+    expect(first.events[1]).toMatchObject({ text: expect.stringContaining('not proved for standbys') as string });
     const again = room();
     await applyCeremonyScriptApiWrites(again.run, session, writes);
     expect(names(again.events)).toEqual(expectedInLaterCeremony(writes));
     await applyCeremonyScriptApiWrites(first.run, session, writes);
-    expect(names(first.events.slice(writes.length))).toEqual(writes.map(() => 'note'));
+    expect(names(first.events.slice(writes.length + 1))).toEqual(writes.map(() => 'note'));
     expect(
       await codeOf(
         applyCeremonyScriptApiWrites(again.run, session, [

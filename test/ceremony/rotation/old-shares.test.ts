@@ -69,3 +69,14 @@ it('records a note, not a passed check, if a lower threshold prevents testing th
     'is below the old one',
   );
 });
+
+it('completes without a new snapshot, and then advises to keep the old shares and snapshots', async () => {
+  // These servers' snapshots fail verification.
+  const script = rotationScript(crew, 2, 'rotate-recovery-key');
+  const ceremony = await prepareRotation({ live: servers, roster, crew, script });
+  const events = await eventsOf((await ceremony.start()).folder);
+  expect(events.filter((one) => one.event === 'error' || (one.event === 'check' && !one.ok))).toEqual([]);
+  expect((await ceremony.roster()).generation).toBe(2);
+  expect(ceremony.said.join('\n')).toMatch(/No snapshot under the new keys was saved.*Keep the old shares/);
+  expect(ceremony.said.join('\n')).not.toMatch(/destroy/i);
+});

@@ -12,6 +12,8 @@ export interface ClusterAdoptionOutcome {
   readonly applied: boolean;
   /** Preflight checks that a drill would currently fail. */
   readonly left: readonly PreflightFinding[];
+  /** Requirements of the applied changes that operators must still test. */
+  readonly unproved: readonly string[];
   /** The audit stanza to add to every peer's configuration. */
   readonly stanza: readonly string[];
   readonly next: readonly string[];
@@ -60,6 +62,7 @@ export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealSt
     '',
     `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${thresholdText}.`,
     summary,
+    ...outcome.unproved.flatMap((text) => ['', ...wrapLines(text, 80, '')]),
     ...(left.length === 0 ? [] : ['', 'Before the first drill']),
     ...left.flatMap((one) => formatRemainingProblem(one, { stanza, next }, seal)),
     ...(left.length > 0 && applied ? ['', ...wrapLines(rerunAdvice, 80, '')] : []),
@@ -76,7 +79,7 @@ function formatRemainingProblem(
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
     const instruction =
-      'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed.';
+      'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed. Every peer must be able to write the log file.';
     return [...heading, ...wrapLines(instruction, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
   }
   // More claims do not fix a roster that contradicts the servers.

@@ -19,11 +19,20 @@ export const command = defineCommand({
       value: 'DIR',
       description: 'the folder with the files that the ceremony script refers to, if it has moved',
     },
+    'restart-command': {
+      value: 'COMMAND',
+      description:
+        'for a restart or a snapshot restore: a corrected restart command; the record lists it as an exception',
+    },
   },
   examples: [
     {
       command: 'quorate ceremony resume records/2027-01-12-init-19fe',
       text: 'continues a ceremony after a crash, a lost connection, or Ctrl-C',
+    },
+    {
+      command: 'quorate ceremony resume RECORD --restart-command ./restart-one.sh',
+      text: 'continues a restart whose restart command failed',
     },
   ],
   async run(context, values, [record = '']) {
@@ -33,12 +42,14 @@ export const command = defineCommand({
       { locateRecord, CEREMONY_SCRIPT_FILE },
       { readRecord },
       { runCeremonyWithSummary },
+      { parseCorrectedRestartCommand },
     ] = await Promise.all([
       import('../../engine/load-ceremony-script.ts'),
       import('../../../record/events.ts'),
       import('../../../record/folder.ts'),
       import('../../../record/read.ts'),
       import('./summary.ts'),
+      import('../../engine/corrected-restart-command.ts'),
     ]);
     const location = await locateRecord(resolve(context.cwd, record));
     const { lines } = await readRecord(location.record);
@@ -47,6 +58,9 @@ export const command = defineCommand({
       await readTextFile(join(location.folder, CEREMONY_SCRIPT_FILE)),
       CEREMONY_SCRIPT_FILE,
     );
+    const commandOption = values['restart-command'];
+    const restartCommand =
+      commandOption === undefined ? undefined : parseCorrectedRestartCommand(loaded.kind.name, commandOption);
     // Options override the recorded name, which is not in quorate.yaml if the server was selected by address.
     const { login, ...choice } = pickClusterOptions(values);
     const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
@@ -64,6 +78,7 @@ export const command = defineCommand({
       cluster,
       values,
       resume: location.folder,
+      restartCommand,
     });
   },
 });

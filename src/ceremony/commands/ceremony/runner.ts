@@ -46,6 +46,8 @@ export interface CeremonyRunOptions {
   readonly values: CeremonyRunFlags;
   /** The folder of a ceremony to resume. */
   readonly resume?: string;
+  /** The corrected restart command of a resumed ceremony. */
+  readonly restartCommand?: string | undefined;
   /** Called with the ceremony's folder as soon as it is created. */
   readonly onFolder?: (folder: string) => void;
 }
@@ -198,6 +200,7 @@ async function buildCeremonyEnvironment(
     tools: await createCeremonyDependencies(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
+    restartCommand: options.restartCommand,
     walletNode: createLazyMpcNodeLoader(context, values),
     temporaryServers: createLazyTemporaryServerLauncher(context),
     quorate: await readQuorateBuildInfo(),

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../../cli/command-context.ts';
 import type { CeremonyOutcome } from '../../engine/engine.ts';
 import type { IssuedShareSet } from '../../../record/issued-shares.ts';
 import { digestToPgpWords } from '../../../record/pgp-word-list.ts';
-import { isQuorateError } from '../../../core/errors.ts';
+import { EXIT, isQuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import { type PostInitResult, runPostInitSetup } from './post-init.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
@@ -23,9 +23,13 @@ const CUSTODIAN_STOP_CODES = new Set<string>([
 
 /**
  * Runs or resumes a ceremony, and prints the participants' closing tasks.
+ * @returns an exit status if a completed drill found a share that is not valid.
  * @throws as `runOrResumeCeremony`.
  */
-export async function runCeremonyWithSummary(context: CommandContext, options: CeremonyRunOptions): Promise<undefined> {
+export async function runCeremonyWithSummary(
+  context: CommandContext,
+  options: CeremonyRunOptions,
+): Promise<number | undefined> {
   let folder = options.resume;
   const onFolder = (newFolder: string): void => {
     folder = newFolder;
@@ -42,7 +46,7 @@ export async function runCeremonyWithSummary(context: CommandContext, options: C
   const postInit = await runPostInitSetup(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
   const { snippet: _, ...postInitFields } = postInit;
   context.output.result({ ...outcome, ...postInitFields }, () => formatCeremonySummary(outcome, postInit));
-  return undefined;
+  return (outcome.drill?.rejected.length ?? 0) > 0 ? EXIT.unverified : undefined;
 }
 
 /** Formats the closing instructions: compare the final hash, keep the shares and sign the record. */

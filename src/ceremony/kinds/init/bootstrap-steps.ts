@@ -85,7 +85,7 @@ export function verifyAuditDeviceStep(script: InitScript, rootToken: RootTokenSe
       throw new QuorateError('preflight-failed', problem, {
         hint:
           'OpenBao: add the same audit stanza on every peer, and reload each (kill -HUP). HashiCorp Vault: run ' +
-          'vault audit enable, with the root token that gpg decrypts from issued/root-token.pgp. Then resume.',
+          'vault audit enable, with the root token that gpg decrypts from issued/root-token.pgp. Every peer must be able to write the log file. Then resume.',
       });
     },
   };

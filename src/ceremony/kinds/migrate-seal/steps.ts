@@ -175,9 +175,11 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
     done: async (run) => (await listUnmigratedPeers(run, script)).length === 0,
     run: (run) =>
       withHeldShares(async (kept) => {
-        for (const peer of await listUnmigratedPeers(run, script)) {
+        for (const { peer, look } of await listUnmigratedPeers(run, script)) {
           const usedOnlyNewSeal = await migratePeerSeal(run, peer, { script, phase: 'after', kept });
-          if (usedOnlyNewSeal && script.from !== script.to) await recordVerifiedRestart(run, peer, script);
+          // A peer that only failed to respond may be unchanged. The next step restarts it.
+          if (usedOnlyNewSeal && script.from !== script.to && look.kind !== 'away')
+            await recordVerifiedRestart(run, peer, script);
         }
       }),
   };
@@ -187,10 +189,13 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
  * Lists the peers that still need the new seal. If both seals have the same type, omits unsealed peers: the next step
  * restarts them anyway.
  */
-async function listUnmigratedPeers(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<readonly Peer[]> {
+async function listUnmigratedPeers(
+  run: CeremonyContext,
+  seals: OldAndNewSealTypes,
+): ReturnType<typeof fetchClusterMigrationStatus> {
   const sameType = seals.from === seals.to;
-  return (await fetchClusterMigrationStatus(run)).flatMap(({ peer, look }) =>
-    (sameType ? look.kind === 'open' : isPeerOnNewSeal(run, peer, look, seals)) ? [] : [peer],
+  return (await fetchClusterMigrationStatus(run)).filter(({ peer, look }) =>
+    sameType ? look.kind !== 'open' : !isPeerOnNewSeal(run, peer, look, seals),
   );
 }
 
@@ -207,7 +212,8 @@ export function verifyNewSealStep(script: MigrateSealScript): CeremonyStep {
     run: (run) =>
       withHeldShares(async (kept) => {
         for (const peer of await listUnverifiedPeers(run, script)) {
-          if ((await fetchMigrationStatus(run, peer)).kind === 'open') {
+          // Only a sealed peer shows that it was restarted already. A peer that does not respond may be busy.
+          if ((await fetchMigrationStatus(run, peer)).kind !== 'sealed') {
             await assertPeerSafeToStop(run, peer);
             const task = { action: 'change-seal', peer: peer.name, seals: 'new' } as const;
             await requestPeerRestart(run, peer, formatSealChangeInstruction(script, 'after', peer.name), { task });

@@ -6,7 +6,7 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { filterRecordLines } from '../../../record/events.ts';
 import { locateRecord } from '../../../record/folder.ts';
 import { readRecord, createInvalidRecordError } from '../../../record/read.ts';
-import { didRotationLeaveNoValidShares } from '../../rotation/attempt-state.ts';
+import { findPreRotationSnapshot, didRotationLeaveNoValidShares } from '../../rotation/attempt-state.ts';
 import type { KeyRotationKind } from '../../../ceremony-protocol/operations/rotation-api.ts';
 import { loadRoster } from '../../../ceremony-protocol/roster/roster.ts';
 import { type Roster, countShares } from '../../../ceremony-protocol/roster/schema.ts';
@@ -111,7 +111,7 @@ export async function readFailedRotation(
     throw wrongRecordError(paths.record, 'of a rotation of the root key or the recovery key');
   }
   if (openedEvent.cluster !== run.cluster.name) throw wrongRecordError(paths.record, `of ${run.cluster.name}`);
-  const snapshot = filterRecordLines(lines, 'snapshot').at(-1);
+  const snapshot = findPreRotationSnapshot(lines);
   if (snapshot === undefined) throw wrongRecordError(paths.record, 'of a rotation that took a snapshot');
   const issued = filterRecordLines(lines, 'share.proved').at(-1)?.generation;
   const path = script.snapshot === undefined ? snapshot.file : resolve(run.scriptFolder, script.snapshot);

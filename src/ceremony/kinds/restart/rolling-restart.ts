@@ -134,9 +134,14 @@ export class RollingRestart {
       }
       const current = await recordPeerStopping(run, peer, (await fetchPeerStatus(peer, { signal: run.signal })).seal);
       baseline ??= current;
-      const upgrade = script['to-version'] === undefined ? '' : `Install version ${script['to-version']}. `;
+      const target = script['to-version'];
+      const upgrade = target === undefined ? '' : `Install version ${target}. `;
       const instruction = `${upgrade}Restart the server of ${peer.name}, and no other.`;
-      await requestPeerRestart(run, peer, instruction, { command: script['restart-command'] });
+      await requestPeerRestart(run, peer, instruction, {
+        command: script['restart-command'],
+        timeoutSeconds: script['timeout-seconds'],
+        changesVersion: target !== undefined && current.version !== '' && !isSameRelease(current.version, target),
+      });
     }
     await unsealRestartedPeer(run, peer, { script, baseline, held: this.held });
   }

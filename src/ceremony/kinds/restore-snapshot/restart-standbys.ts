@@ -45,7 +45,9 @@ export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemorySha
         if ((await requireActivePeer(run)) === peer) continue;
         const baseline = await recordPeerStopping(run, peer, seal);
         const instruction = `Restart the server of ${peer.name}, and no other.`;
-        await requestPeerRestart(run, peer, instruction, { command: plan.restartCommand });
+        // A peer that waits for shares loads its mounts and policies when it is unsealed.
+        if (!seal.sealed || seal.recoverySeal)
+          await requestPeerRestart(run, peer, instruction, { command: plan.restartCommand });
         const script = { 'timeout-seconds': DEFAULT_RESTART_TIMEOUT_SECONDS };
         await unsealRestartedPeer(overrideCeremonyContext(run, omitUndefined({ roster })), peer, {
           script,

@@ -16,7 +16,7 @@ function prepareStep(restartsNeeded: number) {
       : Promise.resolve({ ...quorum, initialised: true, sealed: restart.mock.calls.length >= restartsNeeded });
   const run = {
     cluster: { peers: [{ name: 'peer-1', sealStatus }] },
-    people: { say: vi.fn(), act: restart },
+    people: { say: vi.fn(), act: restart, progress: (_: string, work: () => unknown) => work() },
     record,
   } as unknown as CeremonyContext;
   const plan = { source: () => Promise.resolve({ opensItself: false, quorum }) } as unknown as SnapshotRestorePlan;
