@@ -78,6 +78,8 @@ first-writes:
         path "sys/storage/raft/autopilot/state" { capabilities = ["read"] }
         # The snapshot right before the last call of a rotation. It is as encrypted as the storage is.
         path "sys/storage/raft/snapshot" { capabilities = ["read"] }
+        # The external plugins that a snapshot's manifest lists.
+        path "sys/plugins/catalog" { capabilities = ["read"] }
         # Whether every audit device takes an entry.
         path "sys/audit" { capabilities = ["read", "sudo"] }
         path "sys/audit-hash/*" { capabilities = ["create", "update"] }

@@ -79,6 +79,10 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
     group: 'Operate a cluster',
     summary: 'Save, verify and restore Raft snapshots',
     commands: {
+      setup: {
+        summary: 'Create a role that can only save snapshots',
+        load: () => import('../ceremony/commands/snapshot/setup.ts'),
+      },
       save: {
         summary: 'Save and verify a snapshot, and delete old ones',
         load: () => import('../ceremony/commands/snapshot/save.ts'),

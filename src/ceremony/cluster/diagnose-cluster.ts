@@ -18,6 +18,11 @@ export const SEALED_AUTO_UNSEAL_HINT =
   'is restarted. If it has been sealed since it started, its HSM or key service is failing: check its log, and do not ' +
   'restart any peer that is still unsealed.';
 
+/** The API shows such a server as a standby without an active node, exactly as after a loss of the Raft quorum. */
+const AUDIT_DEVICE_HINT =
+  'A server that cannot open an audit device never becomes active either, for example after a restore onto a new ' +
+  'machine: its log then says "failed to setup audit table".';
+
 /** Formats the next step for uninitialised peers of an initialised cluster. */
 export const formatUninitialisedPeerHint = (names: readonly string[]): string =>
   `Do not initialise ${names.join(', ')}: that would create a second cluster. An empty server joins an unsealed one through ` +
@@ -78,9 +83,9 @@ function diagnoseLeadership(statuses: readonly PeerStatus[], hasAllPeers: boolea
     const text =
       `The cluster does not serve requests: Raft needs ${majority} of its ${members.length} peers unsealed. Start and ` +
       'unseal the others. If their disks are lost, follow "Raft has lost its quorum" in docs/recovery.md.';
-    return [{ code: 'no-quorum', text: `${text}${caveat}` }];
+    return [{ code: 'no-quorum', text: `${text}${caveat} ${AUDIT_DEVICE_HINT}` }];
   }
   const text =
     'There is no active node, and other commands wait for one. An election takes a few seconds. If this persists, check the server logs.';
-  return [{ code: 'no-active-node', text: `${text}${caveat}` }];
+  return [{ code: 'no-active-node', text: `${text}${caveat} ${AUDIT_DEVICE_HINT}` }];
 }

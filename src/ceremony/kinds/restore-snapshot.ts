@@ -31,7 +31,8 @@ import {
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
 import { readCeremonyLockTimestamp } from './restore/read-ceremony-lock-time.ts';
 import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
-import { postRestoreCleanupStep } from './restore/cleanup.ts';
+import { LOST_LEASES_NOTE, postRestoreCleanupStep } from './restore/cleanup.ts';
+import { withInactiveServerDiagnosis } from './restore/diagnose-inactive-server.ts';
 import { createEmptyPeerRestoreSteps } from './restore/snapshot-restore-steps.ts';
 import { isErrorFinding } from '../../core/diagnostic-finding.ts';
 
@@ -67,7 +68,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
         notes: (run) => listNotes(run, script),
         cleanUps: [releaseRestoredLock],
       }),
-    ];
+    ].map((step) => withInactiveServerDiagnosis(step, plan));
   },
 };
 
@@ -86,6 +87,7 @@ function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): Snapsh
         set: getSnapshotShareSet(run, roster),
         clusterId,
         opensItself: snapshot.seal !== 'shamir',
+        requires: snapshot.manifest?.requires,
       };
     },
   };
@@ -156,12 +158,12 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
   const safetySnapshot = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
   return [
     `The cluster is restored to its state of ${formatUtcMinute(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
-    'Database users and passwords that changed since then are out of sync: check them with quorate db doctor.',
+    LOST_LEASES_NOTE,
     ...describeShares(run, choice),
     ...(safetySnapshot === undefined
       ? []
       : [
-          `To undo the restore, use a token that is still permitted to restore snapshots, and restore this one in place: ${safetySnapshot}`,
+          `To undo the restore, have custodians allow another restore or use an administrator's token, and restore this snapshot in place: ${safetySnapshot}`,
         ]),
     ...(script.join
       ? []

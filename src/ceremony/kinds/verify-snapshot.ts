@@ -23,6 +23,7 @@ import {
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';
 import { checkCanStartTemporaryServer, withSnapshotOnTemporaryServer } from '../snapshot/recovery-mode.ts';
+import { listRequirementNotices } from '../snapshot/requirements.ts';
 import { getSnapshotShareSet } from '../snapshot/collect-snapshot-shares.ts';
 import { validateSealSettings } from '../../hsm/kms/configuration.ts';
 import { SEAL_TYPE } from '../../hsm/kms/envelope.ts';
@@ -66,6 +67,7 @@ export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
       passedCheck('snapshot', describeChosenSnapshot(choice)),
       await checkCanStartTemporaryServer(run, script.server ?? snapshot.flavour),
       ...checkNamespaces(snapshot),
+      ...listRequirementNotices(snapshot.manifest?.requires),
     ];
   },
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
 import { toFileError } from '../../core/files/file-errors.ts';
+import { decodeProtobuf, MalformedProtobufError, readBytesField, readStringField } from '../../core/protobuf.ts';
 import { compareVersions, type ServerProduct } from '../../vault/cluster/server-product.ts';
 import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
 import { rethrowUnlessQuorateError } from '../../core/errors.ts';
@@ -36,8 +37,15 @@ export interface SnapshotMetadata extends SnapshotArchiveMetadata {
    * The threshold and count of the unseal shares or, with auto-unseal, the recovery shares. Both are 0 if none exist.
    */
   readonly quorum: ThresholdAndShareCount;
-  /** Equal in two snapshots only if both have the same shares. With a Shamir seal, a new root key also changes it. */
+  /**
+   * Equal in two snapshots only if both have the same shares. A new key of an auto-unseal seal also changes it, and so
+   * does a new root key under a Shamir seal.
+   */
   readonly keyId: string;
+  /** The nonce of the rotation that issued the shares. Empty for the first shares, and if the server stores none. */
+  readonly rotationNonce: string | undefined;
+  /** The IDs of the auto-unseal keys that encrypted the root key and the recovery key; empty if unknown. */
+  readonly sealKeyId: { readonly rootKey: string; readonly recoveryKey: string };
   /** Fingerprints of write-once entries. Two snapshots that share one are from the same cluster. */
   readonly lineage: readonly string[];
   /** The number of OpenBao namespaces with their own seal, whose entries the cluster's shares do not decrypt. */
@@ -72,6 +80,7 @@ const sealConfig = v.pipe(
     type: v.optional(v.pipe(v.string(), v.regex(/^[\w-]{0,40}$/)), ''),
     secret_shares: count,
     secret_threshold: count,
+    nonce: v.fallback(v.optional(v.string()), undefined),
   }),
 );
 
@@ -132,6 +141,11 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
     quorum: { shares: shareConfig?.secret_shares ?? 0, threshold: shareConfig?.secret_threshold ?? 0 },
     keyId: fingerprint(isShamir ? STORED_KEYS : RECOVERY_KEY),
     hsmTokens: seal.type === SEAL_TYPE ? readHsmTokens(inspected.get(STORED_KEYS)) : undefined,
+    rotationNonce: shareConfig?.nonce,
+    sealKeyId: {
+      rootKey: readSealKeyId(inspected.get(STORED_KEYS)),
+      recoveryKey: readSealKeyId(inspected.get(RECOVERY_KEY)),
+    },
     lineage: WRITTEN_ONCE.filter((key) => inspected.has(key)).map(fingerprint),
   };
 }
@@ -145,6 +159,16 @@ function readHsmTokens(storedKeys: Buffer | undefined): SnapshotMetadata['hsmTok
     // A later version of the plugin may have written the entry, and can still decrypt it.
     rethrowUnlessQuorateError(error);
     return undefined;
+  }
+}
+
+/** Reads `key_info.key_id` from a `BlobInfo` message of go-kms-wrapping. */
+function readSealKeyId(blob: Uint8Array = new Uint8Array()): string {
+  try {
+    return readStringField(decodeProtobuf(readBytesField(decodeProtobuf(blob), 5)), 3);
+  } catch (error) {
+    if (error instanceof MalformedProtobufError) return '';
+    throw error;
   }
 }
 

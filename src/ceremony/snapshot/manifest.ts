@@ -37,7 +37,7 @@ const manifestSchema = v.object({
   'addresses': v.array(v.pipe(v.string(), v.maxLength(400))),
   /** The roster of the shares that belong to the snapshot. */
   'roster': v.optional(rosterSchema),
-  /** The cluster's keys changed while the roster did not, so the roster may be from before a rotation. */
+  /** The shares may have changed while the roster did not, so the roster may be from before a rotation. */
   'roster-in-doubt': v.optional(v.literal(true)),
   /** The audit devices and external plugins that a restored server needs. */
   'requires': v.optional(snapshotRequirementsSchema),

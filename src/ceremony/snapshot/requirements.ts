@@ -1,12 +1,14 @@
 import * as v from 'valibot';
 import { rethrowUnexpected } from '../../core/errors.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
 import { readPath } from '../../vault/api/node-vault-commands.ts';
 import type { PeerSession, VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import { type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Control characters are refused, because these values are printed. */
-const text = v.pipe(v.string(), v.maxLength(4096), v.regex(/^\P{Cc}*$/u));
+const text = v.pipe(v.string(), v.maxLength(4096), v.regex(/^[^\p{C}\p{Zl}\p{Zp}]*$/u));
 
 /**
  * The things outside a snapshot that a restored server needs on its machine. A missing list could not be read; an empty
@@ -115,4 +117,35 @@ async function tryRead<Schema extends v.GenericSchema>(
     rethrowUnexpected(error);
     return undefined;
   }
+}
+
+/** Describes the requirements for an operator: one line for each device or plugin, and for each unknown list. */
+export function describeSnapshotRequirements({
+  'audit-devices': devices,
+  plugins,
+}: SnapshotRequirements = {}): readonly string[] {
+  const deviceLines = devices?.map(
+    ({ path, type, target }) =>
+      `A restored server needs the audit device ${path} (${type}) to work${target === undefined ? '' : ` at ${target}`}.`,
+  );
+  const pluginLines = plugins?.map(({ type, name, version, command }) => {
+    const plugin = [`the ${type} plugin`, name, version].filter((part) => part !== undefined).join(' ');
+    return `A restored server needs ${plugin} in its plugin_directory${command === undefined ? '' : `, as ${command}`}.`;
+  });
+  return [
+    ...(deviceLines ?? [
+      "The snapshot's audit devices are unknown. A restored server needs their log paths and sockets to become active.",
+    ]),
+    ...(pluginLines ?? [
+      "The snapshot's external plugins are unknown. A restored server needs their files in its plugin_directory.",
+    ]),
+  ];
+}
+
+/** Returns the description as preflight notices. A record refuses a line whose path or name looks like a secret. */
+export function listRequirementNotices(requires: SnapshotRequirements | undefined): readonly PreflightFinding[] {
+  const fallback = 'A restored server needs another audit device or plugin: see "requires" in the manifest.';
+  return describeSnapshotRequirements(requires)
+    .map((line) => preflightNotice('requires', line))
+    .map((notice) => (mayContainSecret(notice.message) ? preflightNotice('requires', fallback) : notice));
 }

@@ -14,8 +14,9 @@ import {
   withPeerSession,
 } from '../../ceremony-protocol/cluster/active-node.ts';
 import { getLastShareVerificationTime } from '../../ceremony-protocol/roster/roster.ts';
+import { classifyKeyChange } from './detect-share-rotation.ts';
 import { downloadSnapshot } from './download.ts';
-import { inspectSnapshot } from './inspect.ts';
+import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
 import {
   createSnapshotManifest,
   type SnapshotManifest,
@@ -37,6 +38,13 @@ type Source = Pick<CeremonyContext, 'cluster' | 'signal' | 'login' | 'roster'>;
 export interface SavedSnapshot {
   readonly path: string;
   readonly manifest: SnapshotManifest;
+  /** Set by the first save after a change of the seal's key, if that change could hide a rotation of the shares. */
+  readonly hasNewSealKey?: boolean;
+}
+
+interface Download {
+  readonly metadata: SnapshotMetadata;
+  readonly manifest: SnapshotManifest;
 }
 
 /**
@@ -50,11 +58,10 @@ export async function saveSnapshot(source: Source, folder: string): Promise<Save
   const partial = join(folder, `.quorate-${randomBytes(6).toString('hex')}.partial`);
   const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && FAILOVER_ERROR_CODES.has(code);
   try {
-    const baseManifest = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
-    const [previous] = await listSaved(folder, baseManifest);
-    const manifest: SnapshotManifest = isRosterInDoubt(baseManifest, previous?.manifest)
-      ? { ...baseManifest, 'roster-in-doubt': true }
-      : baseManifest;
+    const downloaded = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
+    const keyChange = await findKeyChangeUnderSameRoster(downloaded, await listSaved(folder, downloaded.manifest));
+    const manifest: SnapshotManifest =
+      keyChange === 'shares' ? { ...downloaded.manifest, 'roster-in-doubt': true } : downloaded.manifest;
     const path = chooseName(folder, manifest);
     // The manifest reserves the name. Retention ignores a manifest without its snapshot.
     await createFileAtomically(`${path}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
@@ -62,13 +69,13 @@ export async function saveSnapshot(source: Source, folder: string): Promise<Save
       throw toFileError(path, error);
     });
     await syncFolder(folder);
-    return { path, manifest };
+    return { path, manifest, hasNewSealKey: keyChange === 'seal' };
   } finally {
     await rm(partial, { force: true });
   }
 }
 
-async function download(source: Source, path: string): Promise<SnapshotManifest> {
+async function download(source: Source, path: string): Promise<Download> {
   const { cluster, roster, signal } = source;
   const peer = await requireActivePeer(source);
   const seal = await peer.sealStatus({ signal });
@@ -81,7 +88,7 @@ async function download(source: Source, path: string): Promise<SnapshotManifest>
     const { checked } = await downloadSnapshot(session, path, (chunks) => inspectSnapshot(chunks, path), signal);
     // Read after the download, so that a token with few uses spends them on the snapshot.
     const requires = await fetchSnapshotRequirements(session, signal);
-    return createSnapshotManifest(checked, { cluster, seal, roster, requires });
+    return { metadata: checked, manifest: createSnapshotManifest(checked, { cluster, seal, roster, requires }) };
   });
 }
 
@@ -94,18 +101,30 @@ function chooseName(folder: string, { cluster, taken }: SnapshotManifest): strin
 }
 
 /**
- * Reports whether the cluster's keys changed while the roster did not: a backup machine often keeps a stale roster
- * after a rotation. A drill clears the flag.
+ * Finds out how the cluster's keys changed while the roster did not: a backup machine often keeps a stale roster after
+ * a rotation. Compares with the newest snapshot whose roster was not in doubt. A drill changes the roster.
+ * @param saved the earlier snapshots, newest first.
  */
-function isRosterInDoubt(
-  { roster, 'key-id': keyId }: SnapshotManifest,
-  previous: SnapshotManifest | undefined,
-): boolean {
-  if (roster === undefined || previous?.roster === undefined) return false;
-  const isUnchanged =
-    previous.roster.generation === roster.generation &&
-    getLastShareVerificationTime(previous.roster) === getLastShareVerificationTime(roster);
-  return isUnchanged && (previous['roster-in-doubt'] === true || previous['key-id'] !== keyId);
+async function findKeyChangeUnderSameRoster(
+  { metadata, manifest: { roster } }: Download,
+  saved: readonly SavedSnapshot[],
+): Promise<ReturnType<typeof classifyKeyChange>> {
+  const hasSameRoster = ({ manifest }: SavedSnapshot): boolean =>
+    roster !== undefined &&
+    manifest.roster?.generation === roster.generation &&
+    getLastShareVerificationTime(manifest.roster) === getLastShareVerificationTime(roster);
+  const [previous] = saved;
+  if (previous === undefined || !hasSameRoster(previous)) return 'none';
+  const trusted = saved.find(({ manifest }) => manifest['roster-in-doubt'] !== true);
+  if (trusted === undefined || !hasSameRoster(trusted)) return 'shares';
+  if (trusted.manifest['key-id'] === metadata.keyId) return 'none';
+  try {
+    const before = await inspectSnapshot(readFileChunks(trusted.path), trusted.path);
+    return before.digest === trusted.manifest.digest ? classifyKeyChange(before, metadata) : 'shares';
+  } catch (error) {
+    rethrowUnexpected(error);
+    return 'shares';
+  }
 }
 
 /** Lists the snapshots that `saveSnapshot` wrote to `folder` for the same cluster as `reference`, newest first. */

@@ -112,6 +112,6 @@ async function tryTemporaryShares(
 
 function autoUnsealFailedError(peer: Peer): QuorateError {
   return new QuorateError('not-ready', `${peer.name} accepted the snapshot, but did not auto-unseal`, {
-    hint: `Check the log of ${peer.name} and that its HSM or key service responds. Then resume to start again with an empty data folder.`,
+    hint: `Check the log of ${peer.name} and that its HSM or key service responds. If the log says "failed to setup audit table", create the path of the snapshot's audit device. Then resume to start again with an empty data folder.`,
   });
 }

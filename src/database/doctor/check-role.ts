@@ -1,15 +1,23 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/diagnostic-finding.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/driver-interface.ts';
 import { requiresClientCertificate, withMongodbAuthSource } from '../database-address.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
 import { openDatabaseSessionMonitor } from '../verify-user-revoked.ts';
 import { keepsDefinersOnRevoke } from '../mysql-accounts.ts';
-import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
+import {
+  type DatabaseCredential,
+  type DatabaseLeaseSummary,
+  issueDatabaseCredential,
+  listDatabaseLeases,
+  revokeDatabaseLease,
+} from '../lease.ts';
 import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './ttl-checks.ts';
 import {
   findDynamicUsers,
-  reportOrphanedUsers,
+  findLeaseShortages,
+  reportUserLeases,
   type DynamicDatabaseUser,
   getConnectionUsernamePattern,
   filterOrphanedUsers,
@@ -90,7 +98,9 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
       credential.password.wipe();
     }
   }
-  const droppable = await checkLeasesAndOrphans(request, connection, users, findings);
+  // The test user's lease has been revoked, and `checkRevocation` has reported on that user.
+  const otherUsers = users?.filter(({ name }) => name !== credential?.username);
+  const droppable = await checkLeasesAndOrphans(request, connection, otherUsers, findings);
   return { findings, droppable, target };
 }
 
@@ -265,11 +275,12 @@ async function listDynamicUsers(
  * is already listed.
  */
 async function checkLeasesAndOrphans(
-  { vault, mount, admin, signal }: DatabaseDoctorRequest,
+  request: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,
   users: readonly DynamicDatabaseUser[] | undefined,
   findings: Finding[],
 ): Promise<readonly DynamicDatabaseUser[]> {
+  const { vault, mount, admin, signal } = request;
   const leases = await listDatabaseLeases(vault, mount, [], { signal }).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     findings.push(
@@ -297,6 +308,24 @@ async function checkLeasesAndOrphans(
     return [];
   }
   const orphans = filterOrphanedUsers(users, leases, Date.now() / 1000);
-  findings.push(...reportOrphanedUsers(orphans, connection));
+  const shortages = findLeaseShortages(
+    users.filter((user) => !orphans.includes(user)),
+    await omitLeasesOfOtherConnections(request, connection, leases),
+  );
+  findings.push(...reportUserLeases({ users, orphans, shortages }, connection));
   return orphans.filter(({ hasSession }) => !hasSession);
+}
+
+/** Keeps the leases of a role that was deleted or cannot be read, because they may belong to the connection. */
+async function omitLeasesOfOtherConnections(
+  { vault, mount, signal }: DatabaseDoctorRequest,
+  { name }: DatabaseConnectionConfig,
+  leases: readonly DatabaseLeaseSummary[],
+): Promise<readonly DatabaseLeaseSummary[]> {
+  const otherRoles = new Set<string>();
+  for (const role of new Set(leases.map((one) => one.role))) {
+    const response = await vault.request('GET', `${mount}/roles/${role}`, undefined, { signal });
+    if (response.status === 200 && getResponseData(response)['db_name'] !== name) otherRoles.add(role);
+  }
+  return leases.filter(({ role }) => !otherRoles.has(role));
 }

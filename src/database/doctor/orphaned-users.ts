@@ -7,6 +7,7 @@ import {
   warningFinding,
   createCheckIdForObject,
 } from '../../core/diagnostic-finding.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { listMysqlDefiners } from '../mysql-accounts.ts';
 import type { DatabaseLeaseSummary } from '../lease.ts';
@@ -137,7 +138,7 @@ async function isLocked(session: DatabaseSession, name: string, host: string): P
 const isSqlTrue = (value: unknown): boolean => value === true || Number(value) === 1;
 
 /**
- * Newer users are ignored, because a credential being created has no lease yet. The name's timestamp and the lease's
+ * Newer users are not reported as orphans, because a credential being created has no lease yet. The name's timestamp and the lease's
  * issue time both come from Vault.
  */
 const MIN_ORPHAN_AGE_SECONDS = 120;
@@ -146,6 +147,10 @@ const MIN_ORPHAN_AGE_SECONDS = 120;
  * nodes' clocks may differ.
  */
 const [LEASE_BEFORE_USER_SECONDS, LEASE_AFTER_USER_SECONDS] = [5, 60];
+
+const mayBeLeaseOf = (createdAtSeconds: number, issuedAtSeconds: number): boolean =>
+  issuedAtSeconds >= createdAtSeconds - LEASE_BEFORE_USER_SECONDS &&
+  issuedAtSeconds <= createdAtSeconds + LEASE_AFTER_USER_SECONDS;
 
 /**
  * Returns the users for which no lease was issued around the timestamp in their name. It may miss an orphan created in
@@ -160,18 +165,84 @@ export function filterOrphanedUsers(
   const issued = leases.map((one) => Date.parse(one.issued) / 1000);
   return users.filter(
     ({ createdAtSeconds }) =>
-      now - createdAtSeconds > MIN_ORPHAN_AGE_SECONDS &&
-      !issued.some(
-        (at) => at >= createdAtSeconds - LEASE_BEFORE_USER_SECONDS && at <= createdAtSeconds + LEASE_AFTER_USER_SECONDS,
-      ),
+      now - createdAtSeconds > MIN_ORPHAN_AGE_SECONDS && !issued.some((at) => mayBeLeaseOf(createdAtSeconds, at)),
   );
 }
 
-export function reportOrphanedUsers(
-  orphans: readonly DynamicDatabaseUser[],
-  { name }: DatabaseConnectionConfig,
+/** Users that were created close together, and for which there are too few leases. */
+interface LeaseShortage {
+  readonly users: readonly DynamicDatabaseUser[];
+  readonly missing: number;
+}
+
+/**
+ * Gives each user a separate lease, oldest first, and returns the groups in which the leases run out. A lease does not
+ * name its user, so any user of a group may be the one without a lease.
+ */
+export function findLeaseShortages(
+  users: readonly DynamicDatabaseUser[],
+  leases: readonly Pick<DatabaseLeaseSummary, 'issued'>[],
+): readonly LeaseShortage[] {
+  const unused = leases
+    .map((one) => Date.parse(one.issued) / 1000)
+    .filter(Number.isFinite)
+    .toSorted((a, b) => a - b);
+  const groups: { users: DynamicDatabaseUser[]; missing: number }[] = [];
+  let lastUsed = -Infinity;
+  for (const user of users.toSorted((a, b) => a.createdAtSeconds - b.createdAtSeconds)) {
+    // A user that could have had an earlier user's lease competes with that user.
+    if (!mayBeLeaseOf(user.createdAtSeconds, lastUsed)) groups.push({ users: [], missing: 0 });
+    const index = unused.findIndex((at) => mayBeLeaseOf(user.createdAtSeconds, at));
+    lastUsed = unused.splice(0, index + 1).at(-1) ?? lastUsed;
+    const group = groups.at(-1);
+    group?.users.push(user);
+    if (group !== undefined && index < 0) group.missing += 1;
+  }
+  return groups.filter(({ missing }) => missing > 0);
+}
+
+const MAX_NAMED_USERS = 20;
+
+/** Reports the users without a lease, and the users whose lease is uncertain. */
+export function reportUserLeases(
+  {
+    users,
+    orphans,
+    shortages,
+  }: {
+    readonly users: readonly DynamicDatabaseUser[];
+    readonly orphans: readonly DynamicDatabaseUser[];
+    readonly shortages: readonly LeaseShortage[];
+  },
+  { name }: Pick<DatabaseConnectionConfig, 'name'>,
 ): readonly Finding[] {
-  if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
+  if (orphans.length + shortages.length > 0) return [...reportOrphanedUsers(orphans), ...shortages.map(reportShortage)];
+  const text =
+    users.length === 0
+      ? `no other database user has a name like those of the connection ${name}`
+      : `${formatCount(users.length, 'database user', 'database users')} of the connection ${name}: each matches a separate lease by its creation time`;
+  return [okFinding('user', text)];
+}
+
+function reportShortage({ users, missing }: LeaseShortage): Finding {
+  const [only] = users;
+  if (only !== undefined && users.length === 1) {
+    return warningFinding(
+      createCheckIdForObject('user', only.name),
+      'no lease was found for the user; its credential may have been issued or revoked during this check',
+      `Run quorate db doctor again in ${MIN_ORPHAN_AGE_SECONDS / 60} minutes. If the user is reported again, it has no lease: drop it.`,
+    );
+  }
+  const names = users.slice(0, MAX_NAMED_USERS).map((one) => one.name);
+  const rest = users.length > names.length ? `, and ${users.length - names.length} more` : '';
+  return warningFinding(
+    'user',
+    `no lease was found for ${missing} of these ${users.length} users, which were created too close together to tell which: ${names.join(', ')}${rest}`,
+    'Run quorate db doctor again after the leases of that time have expired or were revoked. A user that remains has no lease.',
+  );
+}
+
+function reportOrphanedUsers(orphans: readonly DynamicDatabaseUser[]): readonly Finding[] {
   return orphans.map((user) => {
     const checkId = createCheckIdForObject('user', user.name);
     const createdAt = new Date(user.createdAtSeconds * 1000).toISOString();

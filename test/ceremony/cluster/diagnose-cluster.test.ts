@@ -43,3 +43,7 @@ it('draws no conclusion about the quorum from a part of the peers', () => {
   expect(diagnoseCluster([following, following], { isWhole: false })).toEqual([]);
   expect(diagnoseCluster([standby, sealed], { isWhole: false })).toMatchObject([{ code: 'no-active-node' }]);
 });
+
+it.each([[[standby]], [[standby, down, down]]])('names the audit device as a cause of no active node', (surveys) => {
+  expect(diagnoseCluster(surveys, { isWhole: true })[0]?.text).toContain('cannot open an audit device');
+});

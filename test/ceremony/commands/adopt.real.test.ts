@@ -125,6 +125,21 @@ describe(`quorate adopt on ${SERVER}`, () => {
     // The rest is the same on either.
     if (FLAVOUR === 'vault') return;
 
+    it('accepts the ceremony policy of earlier releases, but none that lacks another rule', async () => {
+      const { cluster, rootToken: token } = live;
+      const path = 'sys/policies/acl/ceremony';
+      const current = String(at((await callPeer(cluster, 0, 'GET', path, { token })).body, 'data', 'policy'));
+      const checkWith = async (policy: string): Promise<number | null> => {
+        await callPeer(cluster, 0, 'PUT', path, { token, body: { policy } });
+        return (await run('adopt --check --cluster prod')).status;
+      };
+      const earlier = current.replaceAll(/.*plugins.*\n/g, '');
+      expect(earlier).not.toBe(current);
+      expect(await checkWith(earlier)).toBe(0);
+      expect(await checkWith(earlier.replace(/path "sys\/step-down".*\n/, ''))).toBe(5);
+      expect(await checkWith(current)).toBe(0);
+    });
+
     it('makes the login of ceremonies anew when it was deleted', async () => {
       const { cluster, rootToken: token } = live;
       const role = 'auth/approle/role/ceremony';

@@ -211,6 +211,27 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
     for (const name of [orphan, busy]) await database.sql(isPg ? `DROP ROLE "${name}"` : `DROP USER '${name}'@'%'`);
   });
 
+  if (isPg)
+    it('does not pass a new user without a lease, alone or beside a user that has one', async () => {
+      const { database, root } = shared();
+      const checkUsers = async (): Promise<string[]> => {
+        const { findings } = await doctorAs(root, 'read', '--expect', 'read-only');
+        return findings
+          .filter(({ code }) => code === 'user')
+          .map(({ level, about, text }) => `${level} ${about} ${text}`);
+      };
+      const orphan = `app-read-abcdefghij90-${Math.floor(Date.now() / 1000)}`;
+      await database.sql(`CREATE ROLE "${orphan}" LOGIN`);
+      expect(await checkUsers()).toEqual([expect.stringMatching(`^warning user "${orphan}" no lease`)]);
+      const lease = at((await ask('GET', 'database/creds/read')).body, 'lease_id');
+      expect(await checkUsers()).toEqual([expect.stringMatching(`^warning .*1 of these 2 users.*${orphan}`)]);
+      await database.sql(`DROP ROLE "${orphan}"`);
+      expect(await checkUsers()).toEqual([
+        expect.stringMatching('^ok user 1 database user .* matches a separate lease'),
+      ]);
+      await ask('PUT', 'sys/leases/revoke', { lease_id: lease, sync: true });
+    });
+
   // The same words on both.
   if (isPg)
     it('drops one at a terminal, by its typed name', async () => {

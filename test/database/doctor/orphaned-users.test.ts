@@ -3,6 +3,8 @@ import {
   parseUsernameTemplate,
   getConnectionUsernamePattern,
   filterOrphanedUsers,
+  findLeaseShortages,
+  reportUserLeases,
 } from '../../../src/database/doctor/orphaned-users.ts';
 import { getDatabaseSetupEngine } from '../../../src/database/setup/select-engine.ts';
 import type { DatabaseSetupConnection } from '../../../src/database/setup/schema.ts';
@@ -80,5 +82,20 @@ describe('orphans', () => {
     const names = filterOrphanedUsers(users, leases, 1_001_000).map(({ createdAtSeconds }) => createdAtSeconds);
     // 1000000 has the lease; 1000900 is too young; 1000030 was made after that lease was.
     expect(names).toEqual([999_000, 1_000_030, 999_900]);
+  });
+
+  it.each([
+    ['one lease for two users', [100, 130], [131], [[[100, 130], 1]]],
+    ['a user that is too young to be an orphan', [100, 900], [100], [[[900], 1]]],
+    ['a shortage beside a later user with a lease', [100, 100, 100, 500], [100, 500], [[[100, 100, 100], 2]]],
+    ['a lease each, issued late', [100, 101, 102], [140, 101, 160], []],
+    ['more leases than users', [100], [10, 100, 101], []],
+  ])('counts each lease once: %s', (_name, created, issued, expected) => {
+    const summaries = issued.map((seconds) => ({ issued: new Date(seconds * 1000).toISOString() }));
+    const users = created.map(user);
+    const shortages = findLeaseShortages(users, summaries);
+    expect(shortages.map((one) => [one.users.map(({ name }) => Number(name)), one.missing])).toEqual(expected);
+    const findings = reportUserLeases({ users, orphans: [], shortages }, { name: 'app' });
+    expect(findings.map(({ severity }) => severity)).toEqual([expected.length === 0 ? 'ok' : 'warning']);
   });
 });

@@ -144,13 +144,25 @@ async function askAuditFile(
   return file === '-' ? undefined : file;
 }
 
+/** Lines that the ceremony policy of earlier releases lacks. Ceremonies work without them, so that policy is complete. */
+const OPTIONAL_POLICY_LINES = new Set([
+  "+ # The external plugins that a snapshot's manifest lists.",
+  '+ path "sys/plugins/catalog" { capabilities = ["read"] }',
+]);
+
+function ignoreOptionalPolicyLines(change: ResourceChange): ResourceChange {
+  const { state, lines } = change;
+  const isOptional = state === 'changed' && lines.length > 0 && lines.every((line) => OPTIONAL_POLICY_LINES.has(line));
+  return isOptional ? { ...change, state: 'same', lines: [] } : change;
+}
+
 async function findSetupChanges(
   session: PeerSession,
   resources: readonly VaultResource[],
   signal: AbortSignal,
 ): Promise<readonly ResourceChange[]> {
   try {
-    return await diffResources(session, resources, signal);
+    return (await diffResources(session, resources, signal)).map(ignoreOptionalPolicyLines);
   } catch (error) {
     if (!isQuorateError(error, 'preflight-failed')) throw error;
     throw new QuorateError('preflight-failed', error.message, {

@@ -12,9 +12,19 @@ import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 
+const NEW_SEAL_KEY_NOTICE =
+  "The seal's key has changed since the previous snapshot. If the shares were also rotated since then, which quorate cannot detect, copy the current roster to this machine.";
+
 /** `quorate snapshot save`: saves a verified snapshot and its manifest. Meant for a timer or cron. */
 export const command = defineCommand({
-  arguments: [{ name: 'DIR', description: 'the folder for the snapshots; it is created if it is missing' }],
+  arguments: [
+    {
+      name: 'DIR',
+      optional: true,
+      description:
+        "the folder for the snapshots, created if it is missing (default: the first of the cluster's snapshots folders in quorate.yaml)",
+    },
+  ],
   options: {
     keep: { value: 'N', description: "afterwards delete this cluster's oldest snapshots in DIR, so that N remain" },
     cluster: clusterOption,
@@ -28,14 +38,24 @@ export const command = defineCommand({
       command: 'quorate snapshot save /var/backups/vault --keep 48',
       text: 'saves a snapshot and keeps the newest 48; run it hourly',
     },
+    { command: 'quorate snapshot save', text: 'saves into the first snapshots folder in quorate.yaml' },
   ],
-  async run(context, values, [directory = '']) {
+  async run(context, values, [directory]) {
     const { output, cwd, signal } = context;
     if (values.keep !== undefined && !/^[1-9]\d{0,5}$/.test(values.keep)) {
       throw new QuorateError('usage', '--keep takes a positive whole number');
     }
-    const folder = resolve(cwd, directory);
     const cluster = await context.cluster(pickClusterOptions(values));
+    const folder = directory === undefined ? cluster.config?.snapshots?.[0]?.folder : resolve(cwd, directory);
+    if (folder === undefined) {
+      throw new QuorateError(
+        'usage',
+        `DIR is missing, and quorate.yaml lists no snapshots folder for ${cluster.name}`,
+        {
+          hint: 'Name a folder, or add "snapshots: [FOLDER]" to the cluster in quorate.yaml.',
+        },
+      );
+    }
     const cachedLogin = context.heldLogin(cluster);
     const target = await resolveCeremonyClusterOrNamespace(context, cluster, undefined, cachedLogin.login);
     const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...target, signal }, folder);
@@ -62,6 +82,7 @@ export const command = defineCommand({
           ...deleted.map((one) => ['deleted', formatRelativePath(cwd, one)]),
         ]),
     );
+    if (saved.hasNewSealKey === true) output.warn(NEW_SEAL_KEY_NOTICE);
     if (warning === undefined) return EXIT.done;
     output.warn(warning);
     return EXIT.unverified;

@@ -6,6 +6,7 @@ import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../
 import { SERVER_PRODUCT_NAMES } from '../../../vault/cluster/server-product.ts';
 import { formatThresholdAndShareCount } from '../../snapshot/inspect.ts';
 import { loadSnapshot } from '../../snapshot/load.ts';
+import { describeSnapshotRequirements } from '../../snapshot/requirements.ts';
 import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
 import { snapshotRosterOptions, buildSnapshotCeremonyScriptFields } from './options.ts';
 
@@ -84,6 +85,7 @@ async function checkFile({ output, cwd }: CommandContext, path: string): Promise
     'cluster': manifest?.cluster ?? null,
     'cluster-id': manifest?.['cluster-id'] ?? null,
     'generation': generation ?? null,
+    'requires': manifest?.requires ?? {},
     'checked': manifest === undefined ? ['checksums'] : ['checksums', 'manifest'],
   };
   output.result(result, () => [
@@ -97,6 +99,7 @@ async function checkFile({ output, cwd }: CommandContext, path: string): Promise
       ['shares', `${formatThresholdAndShareCount(quorum)}, generation ${generation ?? 'unknown'}`],
     ]),
     '',
+    ...describeSnapshotRequirements(manifest?.requires).flatMap((text) => wrapLines(text)),
     ...wrapLines(
       'Not checked: whether the shares unseal the snapshot and its data decrypts. Add --open to check both.',
     ),

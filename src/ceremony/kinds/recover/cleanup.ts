@@ -3,7 +3,7 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { releaseCeremonyLock } from '../../cluster/ceremony-lock.ts';
 import { RotationOperation } from '../../../ceremony-protocol/operations/rotation-api.ts';
 import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
-import { postRestoreCleanupStep } from '../restore/cleanup.ts';
+import { LOST_LEASES_NOTE, postRestoreCleanupStep } from '../restore/cleanup.ts';
 import type { RecoverScript } from '../../../ceremony-protocol/scripts/recover.ts';
 import { type FailedRotation, readFailedRotation } from './restore-after-failed-rotation.ts';
 
@@ -26,6 +26,7 @@ function formatRecoveryNotes(peer: string, { taken, opensItself, purpose, issued
   return [
     `Everything written after the snapshot of ${taken} is lost. It remains only in the data folders that were set aside.`,
     'Tokens and secrets that were revoked after the snapshot may be valid again: review them, and revoke them again.',
+    LOST_LEASES_NOTE,
     opensItself ? `${joinInstruction}; they auto-unseal.` : `${joinInstruction}, then run quorate unseal.`,
     ...(issued === undefined
       ? []

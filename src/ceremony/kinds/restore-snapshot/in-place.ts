@@ -27,9 +27,11 @@ import {
 import { inspectSnapshot, readFileChunks } from '../../snapshot/inspect.ts';
 import { createSnapshotManifest, MANIFEST_SUFFIX, renderSnapshotManifest } from '../../snapshot/manifest.ts';
 import { TEMPORARY_SERVER_CHECK_CODE, withSnapshotOnTemporaryServer } from '../../snapshot/recovery-mode.ts';
+import { fetchSnapshotRequirements } from '../../snapshot/requirements.ts';
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
+import { describeAuditDeviceCause } from '../restore/diagnose-inactive-server.ts';
 import { readCeremonyLockTimestamp } from '../restore/read-ceremony-lock-time.ts';
 import {
   isRestorePending,
@@ -148,8 +150,10 @@ async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScr
   const file = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
   if (file === undefined) throw new QuorateError('server-unsupported', 'a snapshot needs storage "raft"');
   const live = await inspectSnapshot(readFileChunks(file), file);
-  const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
-  const manifest = createSnapshotManifest(live, { cluster: run.cluster, seal, roster: run.roster });
+  const peer = await requireActivePeer(run);
+  const seal = await peer.sealStatus({ signal: run.signal });
+  const requires = await withPeerSession(run, peer, (session) => fetchSnapshotRequirements(session, run.signal));
+  const manifest = createSnapshotManifest(live, { cluster: run.cluster, seal, roster: run.roster, requires });
   await writeNewFile(`${file}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
   const choice = await chooseSnapshot(run, script, live);
   await recordChosenSnapshot(run, choice, {
@@ -285,6 +289,8 @@ async function waitUntilApplied(
       reportUnreachableAt = Infinity;
       for (const status of statuses)
         if (status.state === 'unreachable') run.people.say(describeUnresponsivePeer(status.peer));
+      if (active === undefined && statuses.some(isPeerUnsealed))
+        run.people.say(`No unsealed peer becomes active. ${describeAuditDeviceCause(source)}`);
     }
     const sealed = statuses.filter((status) => status.state === 'sealed');
     if (active !== undefined || sealed.length === 0) sealedSince = Date.now();

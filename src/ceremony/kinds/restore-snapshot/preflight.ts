@@ -12,6 +12,7 @@ import type { SnapshotMetadata } from '../../snapshot/inspect.ts';
 import type { SnapshotFile } from '../../snapshot/load.ts';
 import { checkOldClusterStopped } from '../../snapshot/check-original-cluster-stopped.ts';
 import { checkCanStartTemporaryServer } from '../../snapshot/recovery-mode.ts';
+import { listRequirementNotices } from '../../snapshot/requirements.ts';
 import { FORCE_RESTORE_API_PATH } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../../ceremony-protocol/cluster/peer-status.ts';
 import { selectRestorePeer } from '../restore/snapshot-restore-plan.ts';
@@ -154,7 +155,7 @@ function checkServer(snapshot: SnapshotFile, status: PeerStatus | undefined): re
   return findings;
 }
 
-function listNotices({ taken, size }: SnapshotFile): readonly PreflightFinding[] {
+function listNotices({ taken, size, manifest }: SnapshotFile): readonly PreflightFinding[] {
   const timeoutNotice =
     'Servers abort an upload after 30 s. On a slow link, set http_read_timeout = "1h" in the listener.';
   return [
@@ -162,6 +163,7 @@ function listNotices({ taken, size }: SnapshotFile): readonly PreflightFinding[]
       'loss',
       `Everything written after ${formatUtcMinute(taken)} UTC will be missing from the restored cluster.`,
     ),
+    ...listRequirementNotices(manifest?.requires),
     ...(size > LARGE_SNAPSHOT_BYTES ? [preflightNotice('upload', timeoutNotice)] : []),
   ];
 }

@@ -7,9 +7,13 @@ import { requireActivePeer } from '../../../ceremony-protocol/cluster/active-nod
 import { findRecordedChecks } from '../../../record/events.ts';
 import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
 import { saveRosterInRecordFolder } from '../../engine/save-roster.ts';
+import { deleteOneTimeRestorePolicy, fetchRestorePermission, recordRestorePermission } from './restore-permission.ts';
 import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';
+
+export const LOST_LEASES_NOTE =
+  'Database users and cloud credentials issued after the snapshot still work, but have lost their leases, so Vault never revokes them. Find the users with quorate db doctor ROLE --admin NAME. Passwords that Vault rotated after the snapshot are out of sync.';
 
 interface CleanupOptions {
   readonly title: string;
@@ -21,7 +25,10 @@ interface CleanupOptions {
   readonly cleanUps: readonly ((run: CeremonyContext, session: PeerSession) => Promise<void>)[];
 }
 
-/** Saves the snapshot's roster, shows the notes, runs the clean-up tasks and counts the restored root tokens. */
+/**
+ * Saves the snapshot's roster, shows the notes, runs the clean-up tasks, removes a restored permission to restore, and
+ * counts the restored root tokens.
+ */
 export function postRestoreCleanupStep(
   plan: SnapshotRestorePlan,
   { title, notes, cleanUps, mayReplaceRoster }: CleanupOptions,
@@ -40,11 +47,14 @@ export function postRestoreCleanupStep(
       const leader = await requireActivePeer(run);
       const session = await tryCleanupTask(run, () => run.login(leader));
       if (session === undefined) {
+        await recordRestorePermission(run, undefined);
         await recordTokens(run, undefined);
         return;
       }
       try {
-        for (const cleanUp of cleanUps) await tryCleanupTask(run, () => cleanUp(run, session));
+        for (const cleanUp of [deleteOneTimeRestorePolicy, ...cleanUps])
+          await tryCleanupTask(run, () => cleanUp(run, session));
+        await recordRestorePermission(run, await tryCleanupTask(run, () => fetchRestorePermission(run, session)));
         await recordTokens(run, await tryCleanupTask(run, () => listRootTokens(session)));
       } finally {
         session.close();

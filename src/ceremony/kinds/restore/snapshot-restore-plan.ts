@@ -6,6 +6,7 @@ import type { ShareSet } from '../../quorum/share-set.ts';
 import { findRecordedChecks } from '../../../record/events.ts';
 import type { Roster } from '../../../ceremony-protocol/roster/schema.ts';
 import type { ThresholdAndShareCount } from '../../snapshot/inspect.ts';
+import type { SnapshotRequirements } from '../../snapshot/requirements.ts';
 
 export interface SnapshotToRestore {
   readonly path: string;
@@ -23,6 +24,8 @@ export interface SnapshotToRestore {
   /** The roster of the snapshot's shares, if known. It becomes the cluster's roster. */
   readonly roster: Roster | undefined;
   readonly set: ShareSet;
+  /** From the snapshot's manifest, if it has one. */
+  readonly requires?: SnapshotRequirements | undefined;
 }
 
 /** Parameters of the steps that the `restore-snapshot` and `recover` ceremonies share. */

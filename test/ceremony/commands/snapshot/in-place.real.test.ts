@@ -76,7 +76,7 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     expect([undone.status, await valueOf(live), await lockHolder(live)], undone.stderr).toEqual([0, 'later', '']);
   });
 
-  it('restores with the rules of the manual, which the restore takes away again', async () => {
+  it('restores with the rules of the manual, and takes the permission away again, also after an undo', async () => {
     const own = await createOperationsDesk(live);
     const role = 'auth/approle/role/ceremony';
     await asRoot(live, 'POST', role, buildAppRoleSettings(['ceremony']));
@@ -90,12 +90,42 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     const peers = live.cluster.peers.map(({ name, address }) => ({ name, address }));
     await layDesk(own.folder, { prod: { peers, ca: live.cluster.caFile, roster: own.roster, auth } });
     const saved = await saveSnapshot(own);
-    const plan = examples.find(({ page, text }) => page === 'docs/snapshots.md' && text.includes('root-token'));
-    await writeFile(join(own.folder, 'allow-restore.yaml'), plan?.text.replace('prod-eu', 'prod') ?? '');
-    const granted = await own.run('root-token', 'allow-restore.yaml', ...own.shares);
-    expect(granted.status, granted.stderr).toBe(0);
-    const ended = await own.run('snapshot', 'restore', saved, ...IN_PLACE);
-    expect([ended.status, await read('GET', role, 'token_policies')], ended.stderr).toEqual([0, ['ceremony']]);
+    const runScript = async (title: string, edit = (text: string): string => text): Promise<void> => {
+      const plan = examples.find(({ page, text }) => page === 'docs/snapshots.md' && text.includes(title));
+      await writeFile(join(own.folder, 'plan.yaml'), edit(plan?.text.replace('prod-eu', 'prod') ?? ''));
+      const applied = await own.run('root-token', 'plan.yaml', ...own.shares);
+      expect(applied.status, applied.stderr).toBe(0);
+    };
+    const restore = async (by: OperationsDesk, snapshot: string): Promise<string> => {
+      const ended = await by.run('snapshot', 'restore', snapshot, ...IN_PLACE);
+      expect(ended.status, ended.stderr).toBe(0);
+      return unwrap(ended.stderr);
+    };
+    const expectRefusal = async (): Promise<void> => {
+      expect(unwrap((await own.run('snapshot', 'restore', saved, ...IN_PLACE)).stderr)).toContain('lacks the update');
+    };
+    await runScript('Allow one restore');
+    expect(await restore(own, saved)).toMatch(/have lost their leases.*the ceremony credentials cannot restore/);
+    expect(await read('GET', role, 'token_policies')).toEqual(['ceremony']);
+
+    // The snapshot for the undo contains the permission, whichever token restores it.
+    const undo = filterRecordLines((await lastRecord(own.folder)).lines, 'snapshot')[0]?.file ?? '';
+    await runScript('Allow one restore');
+    expect(await restore(own, undo)).toMatch(/deleted the policy restore.*the ceremony credentials cannot restore/);
+    // The earlier restores are in other records.
+    const unexplained = (await compareWithAuditLogs(own, live)).filter((text) => !text.includes('restored snapshot'));
+    expect([await faultsOf((await lastRecord(own.folder)).folder), unexplained]).toEqual([[], []]);
+    await expectRefusal();
+    expect(await restore(desk, undo)).toMatch(/deleted the policy restore.*no ceremony policy permits a restore/);
+    await expectRefusal();
+
+    // A policy that does not allow its own deletion stays.
+    await runScript('Allow one restore', (text) => text.replace(/.*"delete".*\n/, ''));
+    const permitting = await saveSnapshot(own);
+    expect(await restore(own, permitting)).toContain('WARNING: the ceremony credentials can restore');
+    expect(await restore(desk, permitting)).toContain('WARNING: the policy restore, of the ceremony role, permits');
+    await runScript('Remove the restore permission');
+    await expectRefusal();
     await expectServing(live);
   });
 
@@ -104,6 +134,7 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     const ended = await (await createOperationsDesk(live, { token })).run('snapshot', 'restore', file, ...IN_PLACE);
     expect([ended.status, await valueOf(live)], ended.stderr).toEqual([0, 'in the snapshot']);
     expect(unwrap(ended.stderr)).toContain('root tokens were not counted');
+    expect(unwrap(ended.stderr)).toContain('WARNING: it was not checked whether the ceremony credentials can restore');
   });
 
   it('sends a snapshot again that never arrived, and not one whose reply was lost', async () => {

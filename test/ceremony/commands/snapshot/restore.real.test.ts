@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadRoster, renderRoster } from '../../../../src/ceremony-protocol/roster/roster.ts';
@@ -19,6 +19,7 @@ import {
   serveRestarts,
   unwrap,
 } from '../../../support/operations.ts';
+import { itOn } from '../../../support/only-on.ts';
 import { errorCode } from '../../../support/quorate.ts';
 import { expectServing } from '../../../support/recovery-page.ts';
 import { valueOf, writeValue } from '../../../support/recovery.ts';
@@ -120,6 +121,31 @@ describe('quorate snapshot restore, onto new servers', () => {
     const ended = await desk.run(...args, ...desk.shares);
     expect(ended.status, ended.stderr).toBe(0);
     await expectRestored(live, 'in the snapshot');
+  });
+
+  itOn('vault')('names the audit device that keeps the restored server from becoming active', async () => {
+    const [old, cluster] = await Promise.all([initialisedCluster({ peers: 1 }), freshCluster({ peers: 1 })]);
+    const before = await createOperationsDesk(old);
+    const file = await saveSnapshot(before);
+    await old.cluster.stop();
+    const auditFile = cluster.peers[0]?.auditFile ?? '';
+    await mkdir(auditFile);
+    const desk = await createOperationsDesk(old, { cluster, roster: before.roster, token: old.rootToken });
+    const stopped = await desk.run(
+      'snapshot',
+      'restore',
+      file,
+      '--restart-command',
+      await serveRestarts(cluster),
+      ...desk.shares,
+    );
+    expect(errorCode(stopped), stopped.stderr).toBe('not-ready');
+    expect(unwrap(stopped.stderr)).toMatch(
+      /needs the audit device main\/.*likely cause is an audit device.*at audit\.log/,
+    );
+    await rm(auditFile, { recursive: true });
+    const resumed = await desk.resume();
+    expect(resumed.status, resumed.stderr).toBe(0);
   });
 
   it('needs no shares with auto-unseal', async () => {
