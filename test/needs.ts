@@ -44,6 +44,7 @@ const NEEDS = {
   ],
   'postgresql': [() => globSync('/usr/lib/postgresql/*/bin/initdb').length > 0, 'the Debian package postgresql'],
   'haproxy': [() => existsSync('/usr/sbin/haproxy'), 'the Debian package haproxy'],
+  'chromium': [() => onPath('chromium'), 'the Debian package chromium'],
   'systemd': [() => onPath('systemd-analyze'), 'systemd-analyze: the Debian package systemd'],
   'kubectl': [
     () => forged('kubernetes', 'kubectl') !== undefined && forged('go', 'go') !== undefined,
@@ -69,7 +70,11 @@ export type Need = keyof typeof NEEDS;
 /** The further needs of test files, by the start of their paths in test/. */
 export const NEEDS_BY_PATH: readonly (readonly [paths: readonly string[], ...Need[]])[] = [
   [['record/', 'ceremony-protocol/', 'custodian/', 'ceremony/'], 'gnupg', 'ssh'],
-  [['rehearsal/', 'scenarios/', 'faults/', 'released/', 'exec/', 'credentials/'], 'gnupg', 'ssh'],
+  [
+    ['readiness/', 'recovery-kit/', 'rehearsal/', 'scenarios/', 'faults/', 'released/', 'exec/', 'credentials/'],
+    'gnupg',
+    'ssh',
+  ],
   [['core/programs/', 'core/openpgp/', 'separation/', 'canary-wallet.'], 'gnupg', 'ssh'],
   [['put.', 'backup.', 'replace-key.'].map((name) => `wallet/commands/shares/${name}`), 'gnupg', 'ssh'],
   [['custodian/commands/init.', 'released/d52d2e56.'], 'age'],
@@ -88,6 +93,8 @@ export const NEEDS_BY_PATH: readonly (readonly [paths: readonly string[], ...Nee
   [['ceremony/commands/snapshot/verify.'], 'postgresql', 'softhsm', 'addon'],
   [['packaging/platforms.', 'core/platform/stand-ins.'], 'gnupg', 'ssh', 'stand-in-tools', 'mount-namespace'],
   [['packaging/platforms.'], 'arm64', 'addon'],
+  [['readiness/seal.'], 'softhsm', 'addon'],
+  [['readiness/output/page.'], 'chromium'],
   [['wallet/programs/'], 'dkls'],
   [['wallet/disasters/'], 'dkls', 'gnupg', 'softhsm', 'addon'],
 ];

@@ -19,7 +19,9 @@ export function getAnswer({ subjects }: ReadinessReport, name: string, loss: Los
 }
 
 export const listVerdicts = (report: ReadinessReport, name: string): Record<string, string> =>
-  Object.fromEntries(report.subjects.find((one) => one.name === name)?.answers.map(({ loss, survives }) => [loss, survives]) ?? []);
+  Object.fromEntries(
+    report.subjects.find((one) => one.name === name)?.answers.map(({ loss, survives }) => [loss, survives]) ?? [],
+  );
 
 /** The cluster `prod` in the region frankfurt, with an administrator's folder, and storage in frankfurt and zurich. */
 export class Installation {
@@ -52,9 +54,15 @@ export class Installation {
       roster: 'roster.yaml',
       auth,
       region: 'frankfurt',
-      snapshots: [{ folder: site.near, region: 'frankfurt' }, { folder: site.far, region: 'zurich' }],
+      snapshots: [
+        { folder: site.near, region: 'frankfurt' },
+        { folder: site.far, region: 'zurich' },
+      ],
     };
-    await writeFile(site.path('quorate.yaml'), renderYaml({ clusters: { prod }, readiness: { kit: { folder: site.kit, region: 'zurich' } } }));
+    await writeFile(
+      site.path('quorate.yaml'),
+      renderYaml({ clusters: { prod }, readiness: { kit: { folder: site.kit, region: 'zurich' } } }),
+    );
     return site;
   }
 
@@ -72,7 +80,11 @@ export class Installation {
 
   /** Runs a ceremony as the administrator Erin. */
   async runWithShares(shares: readonly string[], ...args: readonly string[]): Promise<Ended> {
-    return this.run(...args, '--as', 'Erin', ...(await shareFiles(this.laptop, shares)));
+    return this.run(
+      ...args,
+      ...(args[0] === 'unseal' ? [] : ['--as', 'Erin']),
+      ...(await shareFiles(this.laptop, shares)),
+    );
   }
 
   async drill(shares = this.live.shares): Promise<void> {
@@ -85,7 +97,9 @@ export class Installation {
 
   async testSnapshot(...args: readonly string[]): Promise<void> {
     const file = (await findNewestSnapshot(this.near)) ?? '';
-    await succeed(this.runWithShares(this.live.shares.slice(0, this.live.threshold), 'snapshot', 'verify', file, '--open', ...args));
+    await succeed(
+      this.runWithShares(this.live.shares.slice(0, this.live.threshold), 'snapshot', 'verify', file, '--open', ...args),
+    );
   }
 
   /** Collects all evidence that a cluster with a Shamir seal needs. */
@@ -107,6 +121,9 @@ export class Installation {
 
 export async function findNewestSnapshot(folder: string): Promise<string | undefined> {
   const names = (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.snap'));
-  const name = names.map((one) => one.slice(0, -'.snap'.length)).sort().at(-1);
+  const name = names
+    .map((one) => one.slice(0, -'.snap'.length))
+    .sort()
+    .at(-1);
   return name && join(folder, `${name}.snap`);
 }

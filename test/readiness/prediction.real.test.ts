@@ -37,11 +37,17 @@ interface Scenario {
 
 const SCENARIOS: readonly Scenario[] = [
   { name: 'no gap', peers: 3, gaps: [], plant: (site) => site.prove() },
-  { name: 'every custodian is needed', hasSpareCustodian: false, gaps: ['custodian'], fatal: ['custodian', /share/], plant: (site) => site.prove() },
+  {
+    name: 'every custodian is needed',
+    hasSpareCustodian: false,
+    gaps: ['custodian'],
+    fatal: ['custodian', /\b(?:shares-needed|terminal-needed|ceremony-interrupted)\b/],
+    plant: (site) => site.prove(),
+  },
   {
     name: 'a custodian missed the drill, and has lost their share',
     gaps: ['custodian'],
-    fatal: ['custodian', /share/],
+    fatal: ['custodian', /\b(?:shares-needed|terminal-needed|ceremony-interrupted)\b/],
     async plant(site) {
       const drilled = shuffle('present', site.live.shares).slice(1);
       await site.prove({ drilled });
@@ -67,7 +73,12 @@ const SCENARIOS: readonly Scenario[] = [
       for (const folder of [site.near, site.far]) await damageFile((await findNewestSnapshot(folder)) ?? '');
     },
   },
-  { name: 'no snapshot leaves the region', gaps: ['region'], fatal: ['region', /no snapshot/], plant: (site) => site.prove({ folders: [site.near] }) },
+  {
+    name: 'no snapshot leaves the region',
+    gaps: ['region'],
+    fatal: ['region', /no snapshot/],
+    plant: (site) => site.prove({ folders: [site.near] }),
+  },
   {
     name: 'the kit has lost a file',
     gaps: ['administrator', 'region'],
@@ -92,14 +103,23 @@ const SCENARIOS: readonly Scenario[] = [
 ];
 
 async function readCanary({ cluster, rootToken: token }: LiveCluster): Promise<void> {
-  await waitUntil('an active node serves the secret', async () => {
-    const reply = await callPeer(cluster, (await leaderIndex(cluster)) ?? 0, 'GET', CANARY, { token }).catch(() => undefined);
-    return at(reply?.body, 'data', 'data', 'value') === 'kept';
-  }, 20_000);
+  await waitUntil(
+    'an active node serves the secret',
+    async () => {
+      const reply = await callPeer(cluster, (await leaderIndex(cluster)) ?? 0, 'GET', CANARY, { token }).catch(
+        () => undefined,
+      );
+      return at(reply?.body, 'data', 'data', 'value') === 'kept';
+    },
+    20_000,
+  );
 }
 
 /** Returns a function that inflicts a loss, recovers as the manual or the runbook says, and reads the secret again. */
-async function prepareLosses(site: Installation, held: readonly string[]): Promise<(loss: ClusterLoss) => Promise<void>> {
+async function prepareLosses(
+  site: Installation,
+  held: readonly string[],
+): Promise<(loss: ClusterLoss) => Promise<void>> {
   const { live, kit } = site;
   const { cluster } = live;
   const shares = held.slice(0, live.threshold);
@@ -111,8 +131,24 @@ async function prepareLosses(site: Installation, held: readonly string[]): Promi
   };
   const loseCluster = async (): Promise<void> => {
     await cluster.stop();
-    await performOperatorTask(cluster, { kind: 'task', action: 'start-empty', peers: cluster.peers.map(({ name }) => name), setting: '' });
-    await runOnLaptop(shares, 'snapshot', 'restore', near ?? '', '--restart-command', await serveRestarts(cluster), '--accept', 'old-cluster-unknown', '--reason', 'wiped');
+    await performOperatorTask(cluster, {
+      kind: 'task',
+      action: 'start-empty',
+      peers: cluster.peers.map(({ name }) => name),
+      setting: '',
+    });
+    await runOnLaptop(
+      shares,
+      'snapshot',
+      'restore',
+      near ?? '',
+      '--restart-command',
+      await serveRestarts(cluster),
+      '--accept',
+      'old-cluster-unknown',
+      '--reason',
+      'wiped',
+    );
   };
   const recoveries: Readonly<Record<ClusterLoss, () => Promise<void>>> = {
     async custodian() {
@@ -150,7 +186,13 @@ describe('the answers for a cluster', { timeout: 600_000 }, () => {
   it.each(sample(`readiness on ${SERVER}`, SCENARIOS, 2))('match the recoveries: $name', async (scenario) => {
     const { name, peers = 1, hasSpareCustodian = true, gaps, fatal } = scenario;
     const [threshold = 2] = shuffle(name, [2, 3]);
-    const live = await initialisedCluster({ peers, voters: true, restores: true, threshold, shares: threshold + Number(hasSpareCustodian) });
+    const live = await initialisedCluster({
+      peers,
+      voters: true,
+      restores: true,
+      threshold,
+      shares: threshold + Number(hasSpareCustodian),
+    });
     const site = await Installation.create(live);
     await asRoot(live, 'POST', CANARY, { data: { value: 'kept' } });
     const held = (await scenario.plant(site)) ?? live.shares;

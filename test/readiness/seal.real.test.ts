@@ -13,7 +13,10 @@ import { getAnswer, Installation } from './installation.ts';
 
 async function restart({ cluster }: LiveCluster): Promise<void> {
   await cluster.restart(0);
-  await waitUntil('the server unseals itself', async () => (await callPeer(cluster, 0, 'GET', 'sys/health')).status === 200);
+  await waitUntil(
+    'the server unseals itself',
+    async () => (await callPeer(cluster, 0, 'GET', 'sys/health')).status === 200,
+  );
 }
 
 async function testWithSeal(site: Installation, stanza: string, ...args: readonly string[]): Promise<void> {
@@ -28,7 +31,11 @@ describe("the loss of a seal's key", { timeout: 600_000 }, () => {
     const keys = await keyService();
     const stanza = async (key: string): Promise<string> => keys.stanza(key, `  token = "${await keys.token(key)}"\n`);
     const [primary, spare] = [await stanza('primary'), await stanza('spare')];
-    await asRoot(keys.live, 'POST', 'transit/keys/primary/config', { exportable: true, allow_plaintext_backup: true, deletion_allowed: true });
+    await asRoot(keys.live, 'POST', 'transit/keys/primary/config', {
+      exportable: true,
+      allow_plaintext_backup: true,
+      deletion_allowed: true,
+    });
     const backup = at((await asRoot(keys.live, 'GET', 'transit/backup/primary')).body, 'data', 'backup');
     await asRoot(keys.live, 'POST', 'transit/restore/spare', { backup, force: true });
     const live = await autoUnsealed(1, { seal: primary });
@@ -38,7 +45,10 @@ describe("the loss of a seal's key", { timeout: 600_000 }, () => {
     await testWithSeal(site, primary);
     const report = await site.report();
     expect(getAnswer(report, 'prod', 'cluster').survives).toBe('yes');
-    expect(getAnswer(report, 'prod', 'seal')).toMatchObject({ survives: 'unknown', next: expect.stringContaining('--spare-seal') as string });
+    expect(getAnswer(report, 'prod', 'seal')).toMatchObject({
+      survives: 'unknown',
+      next: expect.stringContaining('--spare-seal') as string,
+    });
 
     await testWithSeal(site, spare, '--spare-seal');
     expect(await askSeal(site)).toMatchObject({ survives: 'yes', evidence: [{ kind: 'snapshot-test' }] });

@@ -24,7 +24,12 @@ interface Site {
 
 async function createSite(): Promise<Site> {
   const [near, far] = [await createStorage(), await createStorage()];
-  const settings = (node: NodeName) => ({ backup: custodians.describe(node, [{ folder: near, region: node }, { folder: far, region: 'zurich' }]) });
+  const settings = (node: NodeName) => ({
+    backup: custodians.describe(node, [
+      { folder: near, region: node },
+      { folder: far, region: 'zurich' },
+    ]),
+  });
   const wallet = await createWallet();
   wallet.env = custodians.env;
   await wallet.setUp({ nodes: { north: settings('north'), south: settings('south') } });
@@ -34,7 +39,9 @@ async function createSite(): Promise<Site> {
 async function runTrials({ wallet, near }: Site, epoch = 1): Promise<void> {
   for (const node of NODES) {
     const backup = await findBackup(near, node, epoch);
-    await succeed(wallet.on(node, 'restore', '--backup', backup, '--trial', ...pieceOptions(backup, ...NAMES[node].slice(0, 2))));
+    await succeed(
+      wallet.on(node, 'restore', '--backup', backup, '--trial', ...pieceOptions(backup, ...NAMES[node].slice(0, 2))),
+    );
   }
 }
 
@@ -70,7 +77,13 @@ async function loseAndRecover({ wallet, near, far }: Site, loss: WalletLoss, epo
   return (await wallet.bootShare('north')).share;
 }
 
-const SCENARIOS: readonly { name: string; gaps: readonly WalletLoss[]; isFatal?: true; epoch?: number; plant(site: Site): Promise<unknown> }[] = [
+const SCENARIOS: readonly {
+  name: string;
+  gaps: readonly WalletLoss[];
+  isFatal?: true;
+  epoch?: number;
+  plant(site: Site): Promise<unknown>;
+}[] = [
   { name: 'no gap', gaps: [], plant: (site) => runTrials(site) },
   { name: 'no custodian was ever tested', gaps: LOSSES, plant: () => Promise.resolve() },
   {
@@ -89,7 +102,8 @@ const SCENARIOS: readonly { name: string; gaps: readonly WalletLoss[]; isFatal?:
     isFatal: true,
     async plant(site) {
       await runTrials(site);
-      for (const storage of [site.near, site.far]) await damageFile(`${await findBackup(storage, 'north', 1)}/shares.pgp`);
+      for (const storage of [site.near, site.far])
+        await damageFile(`${await findBackup(storage, 'north', 1)}/shares.pgp`);
       // The node would repair the copies, which needs the custodians' public keys.
       await editConfig(site.wallet, (text) => text.replace(custodians.person('Anna').pgpFile, 'missing.asc'));
       expect((await site.wallet.on('north', 'backup')).status).not.toBe(0);
@@ -117,9 +131,13 @@ describe('the answers for a wallet', { timeout: 600_000 }, () => {
     const promised = LOSSES.filter((loss) => getAnswer(result, site.wallet.name, loss).survives === 'yes');
     expect(promised, JSON.stringify(result.subjects.at(-1))).toEqual(LOSSES.filter((loss) => !gaps.includes(loss)));
     // South has no spare custodian.
-    expect(getAnswer(result, site.wallet.name, 'custodian')).toMatchObject({ survives: 'no', reason: expect.stringContaining('/south') as string });
+    expect(getAnswer(result, site.wallet.name, 'custodian')).toMatchObject({
+      survives: 'no',
+      reason: expect.stringContaining('/south') as string,
+    });
     for (const loss of promised) expect(await loseAndRecover(site, loss, epoch)).toBe(site.shares.north);
-    if (isFatal === true) await expect(loseAndRecover(site, 'region', epoch)).rejects.toThrow(/backup-invalid|length of 1/);
+    if (isFatal === true)
+      await expect(loseAndRecover(site, 'region', epoch)).rejects.toThrow(/backup-invalid|length of 1/);
   });
 
   it("are unknown while a node's cluster is unreachable, and those for other clusters are not", async () => {
@@ -130,7 +148,10 @@ describe('the answers for a wallet', { timeout: 600_000 }, () => {
     await editConfig(wallet, (text) => text.replace(address, `unix://${wallet.path('no-server.sock')}`));
     const result = await report(wallet);
     expect(new Set(Object.values(listVerdicts(result, wallet.name)))).toEqual(new Set(['unknown']));
-    expect([listVerdicts(result, 'south').seal, listVerdicts(result, 'north').seal]).toEqual(['unknown', 'not applicable']);
+    expect([listVerdicts(result, 'south').seal, listVerdicts(result, 'north').seal]).toEqual([
+      'unknown',
+      'not applicable',
+    ]);
   });
 });
 
@@ -158,7 +179,7 @@ describe('quorate offboard', { timeout: 600_000 }, () => {
     expect(getAnswer(await report(wallet), wallet.name, 'node').survives).toBe('yes');
   });
 
-  it("follows a backup custodian until no backup that their piece opens is left", async () => {
+  it('follows a backup custodian until no backup that their piece opens is left', async () => {
     const { wallet, near, far } = await createSite();
     expect(await listHoldings(wallet, 'cora')).toEqual(['backup-piece', 'key-share', 'backup']);
     // This refresh comes too early: its backup is for the old custodians again.
@@ -168,8 +189,12 @@ describe('quorate offboard', { timeout: 600_000 }, () => {
     expect(await listHoldings(wallet, 'Cora')).toEqual(['key-share', 'backup']);
     await wallet.commit();
     const { json } = await wallet.run(['offboard', 'Cora', '--format', 'json']);
-    expect(at(json, 'holdings')).toMatchObject([{ kind: 'backup', description: expect.stringMatching(/^4 backups/) as string }]);
-    const folders = String(at(json, 'holdings', 0, 'next')).split(' ').slice(2);
+    expect(at(json, 'holdings')).toMatchObject([
+      { kind: 'backup', description: expect.stringMatching(/^4 backups/) as string },
+    ]);
+    const folders = String(at(json, 'holdings', 0, 'next'))
+      .split(' ')
+      .slice(2);
     expect(folders.every((folder) => [near, far].some((storage) => folder.startsWith(storage)))).toBe(true);
     for (const folder of folders) await rm(folder, { recursive: true });
     expect(await listHoldings(wallet, 'Cora')).toEqual([]);

@@ -21,7 +21,11 @@ export interface QuorumMember {
   /** True if the person has left, or has lost the machine with this share. */
   readonly isGone: boolean;
   /** The occasions on which the member showed that their share works. */
-  readonly proofs: readonly { readonly kind: 'drill' | 'trial-restore'; readonly time: string }[];
+  readonly proofs: readonly {
+    readonly kind: 'drill' | 'trial-restore';
+    readonly time: string;
+    readonly invalidatedBy?: string | undefined;
+  }[];
 }
 
 /**

@@ -1,4 +1,4 @@
-import { countShares, type Roster } from '../../ceremony-protocol/roster/schema.ts';
+import { countShares, type Roster, type RosterEntry } from '../../ceremony-protocol/roster/schema.ts';
 import { getLastShareVerificationTime } from '../../ceremony-protocol/roster/roster.ts';
 import { rostersHaveCommonShare } from '../../ceremony/snapshot/find-custodian-roster.ts';
 import { quoteShellWord } from '../../core/shell-quote.ts';
@@ -7,7 +7,8 @@ import { type CeremonyRecord, type ClusterFacts, type Facts, isUnreadable, type 
 import { isShareExposed } from '../offboarding/exposure.ts';
 import { type Answer, answerUnknown } from './answer.ts';
 import type { People } from './people.ts';
-import type { Quorum } from './quorum.ts';
+import type { Quorum, QuorumMember } from './quorum.ts';
+import { listDrilledShares } from '../../record/drill-results.ts';
 
 export const listSealRecords = (
   { records }: Pick<Facts, 'records'>,
@@ -26,6 +27,12 @@ export const formatSealOptions = (cluster: string, { namespace }: SealFacts): st
 export function buildSealQuorum(facts: Facts, people: People, cluster: string, seal: SealFacts): Quorum | undefined {
   const { roster } = seal;
   if (roster === undefined || isUnreadable(roster)) return undefined;
+  const records = listSealRecords(facts, cluster, seal.namespace);
+  const listProofs = ({ holder, 'proved-at': time }: RosterEntry): QuorumMember['proofs'] => {
+    if (time === undefined) return [];
+    const failure = records.find((record) => hasRejectedShare(record, holder, time));
+    return [{ kind: 'drill', time, invalidatedBy: failure && `the servers rejected shares in ${failure.opened.id}` }];
+  };
   return {
     name: `the shares of ${seal.name}`,
     threshold: roster.threshold,
@@ -36,11 +43,23 @@ export function buildSealQuorum(facts: Facts, people: People, cluster: string, s
       isGone: facts.config.readiness.departures.some((departure) =>
         isShareExposed(departure, people, seal.name, roster, entry),
       ),
-      proofs: entry['proved-at'] === undefined ? [] : [{ kind: 'drill', time: entry['proved-at'] }],
+      proofs: listProofs(entry),
     })),
     drillCommand: `quorate drill ${formatSealOptions(cluster, seal)}`,
     changeCommand: `quorate ceremony new ${getRotationKind(roster)}`,
   };
+}
+
+/** A roster keeps the date of a share's last success, so a later failure is only in the records. */
+function hasRejectedShare({ opened, lines, isComplete }: CeremonyRecord, holder: string, since: string): boolean {
+  const isLater = ({ time }: { readonly time: string }): boolean => Date.parse(time) > Date.parse(since);
+  if (isComplete)
+    return listDrilledShares(lines).some((share) => !share.ok && share.holder === holder && isLater(share));
+  // The servers do not say which share of a set is wrong. Other kinds of ceremony may be given old shares on purpose.
+  return (
+    opened.kind === 'drill' &&
+    filterRecordLines(lines, 'error').some((line) => line.code === 'shares-wrong' && isLater(line))
+  );
 }
 
 /** Returns unknown if the roster is missing, or if the servers, a record or a snapshot contradict it. */
