@@ -64,6 +64,7 @@ export const SAMPLED = listRealFiles(
   'recovery-kit/runbook',
   'recovery-kit/runbook-auto-unseal',
   'rehearsal/commands/wallet-failures',
+  'readiness/seal',
   'scenarios/hardened-listener',
   'scenarios/recovery-page',
   'scenarios/ways-back',

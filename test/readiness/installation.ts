@@ -82,7 +82,7 @@ export class Installation {
   async runWithShares(shares: readonly string[], ...args: readonly string[]): Promise<Ended> {
     return this.run(
       ...args,
-      ...(args[0] === 'unseal' ? [] : ['--as', 'Erin']),
+      ...(['unseal', 'ceremony'].includes(args[0] ?? '') ? [] : ['--as', 'Erin']),
       ...(await shareFiles(this.laptop, shares)),
     );
   }

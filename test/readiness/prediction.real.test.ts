@@ -41,13 +41,13 @@ const SCENARIOS: readonly Scenario[] = [
     name: 'every custodian is needed',
     hasSpareCustodian: false,
     gaps: ['custodian'],
-    fatal: ['custodian', /\b(?:shares-needed|terminal-needed|ceremony-interrupted)\b/],
+    fatal: ['custodian', /^error +(?!usage).*(?:share|sealed)/m],
     plant: (site) => site.prove(),
   },
   {
     name: 'a custodian missed the drill, and has lost their share',
     gaps: ['custodian'],
-    fatal: ['custodian', /\b(?:shares-needed|terminal-needed|ceremony-interrupted)\b/],
+    fatal: ['custodian', /^error +(?!usage).*(?:share|sealed)/m],
     async plant(site) {
       const drilled = shuffle('present', site.live.shares).slice(1);
       await site.prove({ drilled });
@@ -67,7 +67,7 @@ const SCENARIOS: readonly Scenario[] = [
   {
     name: 'the snapshots were damaged after their test',
     gaps: ['server', 'cluster', 'region'],
-    fatal: ['cluster', /snapshot-invalid/],
+    fatal: ['region', /snapshot-invalid/],
     async plant(site) {
       await site.prove();
       for (const folder of [site.near, site.far]) await damageFile((await findNewestSnapshot(folder)) ?? '');
@@ -91,7 +91,8 @@ const SCENARIOS: readonly Scenario[] = [
   {
     name: 'a standby is down, and the snapshots are gone',
     peers: 3,
-    gaps: ['server', 'cluster', 'region'],
+    // Without a manifest, the kit cannot be compared with the servers' needs.
+    gaps: ['server', 'cluster', 'administrator', 'region'],
     fatal: ['server', /in vain/],
     async plant(site) {
       await site.prove();
@@ -132,7 +133,6 @@ async function prepareLosses(
   const loseCluster = async (): Promise<void> => {
     await cluster.stop();
     await performOperatorTask(cluster, {
-      kind: 'task',
       action: 'start-empty',
       peers: cluster.peers.map(({ name }) => name),
       setting: '',

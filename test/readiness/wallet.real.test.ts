@@ -148,7 +148,7 @@ describe('the answers for a wallet', { timeout: 600_000 }, () => {
     await editConfig(wallet, (text) => text.replace(address, `unix://${wallet.path('no-server.sock')}`));
     const result = await report(wallet);
     expect(new Set(Object.values(listVerdicts(result, wallet.name)))).toEqual(new Set(['unknown']));
-    expect([listVerdicts(result, 'south').seal, listVerdicts(result, 'north').seal]).toEqual([
+    expect([listVerdicts(result, 'south')['seal'], listVerdicts(result, 'north')['seal']]).toEqual([
       'unknown',
       'not applicable',
     ]);

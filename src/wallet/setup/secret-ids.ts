@@ -19,8 +19,8 @@ export interface SecretIdFile {
   readonly rolePath: string;
   readonly file: string;
   readonly exists: boolean;
-  /** The node's pinned signing key. */
-  readonly signingKey: string;
+  /** The node's pinned signing key; absent for a role that is not a node's. */
+  readonly signingKey?: string;
 }
 
 /**
@@ -77,7 +77,7 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
   let accessor: string | undefined;
   try {
     await writeNewFileWithCallback(file, async (handle) => {
-      const metadata = JSON.stringify(buildSecretIdMetadata(signingKey));
+      const metadata = signingKey && JSON.stringify(buildSecretIdMetadata(signingKey));
       // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
       const data = (await session.write(`${rolePath}/secret-id`, { metadata })) as ResponseFields | null;
       const { secret_id: secretId, secret_id_accessor: issuedAccessor } = data ?? {};
