@@ -5,22 +5,22 @@ import type { ProcessIo } from '../cli/command-context.ts';
 /** All commands, in the order and groups of `quorate help`. */
 export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
   'rehearse': {
-    group: 'Set up a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Practise a ceremony or demo on a temporary local cluster',
     load: () => import('../rehearsal/commands/rehearse.ts'),
   },
   'init': {
-    group: 'Set up a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Initialise a new cluster',
     load: () => import('../ceremony/commands/init.ts'),
   },
   'adopt': {
-    group: 'Set up a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Start using quorate with an existing cluster',
     load: () => import('../ceremony/commands/adopt.ts'),
   },
   'hsm': {
-    group: 'Set up a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Set up, test and rotate the HSM keys for auto-unseal',
     commands: {
       tokens: {
@@ -56,27 +56,27 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
     },
   },
   'status': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Show seal status, version and role of every peer',
     load: () => import('../ceremony/commands/status.ts'),
   },
   'unseal': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Unseal every sealed peer with unseal key shares',
     load: () => import('../ceremony/commands/unseal.ts'),
   },
   'seal': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Seal every peer, after checking it can be unsealed',
     load: () => import('../ceremony/commands/seal.ts'),
   },
   'restart': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Restart or upgrade the peers one at a time',
     load: () => import('../ceremony/commands/restart.ts'),
   },
   'snapshot': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Save, verify and restore Raft snapshots',
     commands: {
       setup: {
@@ -97,23 +97,8 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
       },
     },
   },
-  'readiness': {
-    group: 'Operate a cluster',
-    summary: 'Report which losses each cluster and wallet survives',
-    load: () => import('../readiness/commands/readiness.ts'),
-  },
-  'offboard': {
-    group: 'Operate a cluster',
-    summary: 'List and replace the keys of a leaver or lost machine',
-    load: () => import('../readiness/commands/offboard.ts'),
-  },
-  'kit': {
-    group: 'Operate a cluster',
-    summary: 'Write or check the recovery kit to keep off site',
-    load: () => import('../recovery-kit/commands/kit.ts'),
-  },
   'recover': {
-    group: 'Operate a cluster',
+    group: 'Set up and operate a cluster',
     summary: 'Restore a sealed cluster after a failed rotation',
     load: () => import('../ceremony/commands/recover.ts'),
   },
@@ -416,6 +401,21 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         load: () => import('../separation/commands/prove.ts'),
       },
     },
+  },
+  'readiness': {
+    group: 'Monitor and protect',
+    summary: 'Report which losses each cluster and wallet survives',
+    load: () => import('../readiness/commands/readiness.ts'),
+  },
+  'offboard': {
+    group: 'Monitor and protect',
+    summary: 'List and replace the keys of a leaver or lost machine',
+    load: () => import('../readiness/commands/offboard.ts'),
+  },
+  'kit': {
+    group: 'Monitor and protect',
+    summary: 'Write or check the recovery kit to keep off site',
+    load: () => import('../recovery-kit/commands/kit.ts'),
   },
   'watch': {
     group: 'Monitor and protect',

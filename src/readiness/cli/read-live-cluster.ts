@@ -75,7 +75,7 @@ export async function readLiveCluster(
     read(readPath('readKeyStatus'), keyStatus, ''),
     // A token that quorate has just created ends with the command.
     cluster.auth.method === 'token-file' ? read(readPath('tokenLookupSelf'), expiringToken) : undefined,
-    isEnterprise ? read('sys/license/status', licenceStatus, '') : undefined,
+    isEnterprise ? read(readPath('readLicenceStatus'), licenceStatus, '') : undefined,
   ]);
   if (isEnterprise && licence === undefined)
     unchecked.push(`The expiry of the licence of ${name} is unknown: the token needs read on sys/license/status.`);

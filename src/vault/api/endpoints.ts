@@ -82,6 +82,7 @@ export const ENDPOINTS_ADDED_TO_NODE_VAULT = {
   readPlugin: ['GET', '/sys/plugins/catalog/{{type}}/{{name}}'],
   readServerConfig: ['GET', '/sys/config/state/sanitized'],
   readKeyStatus: ['GET', '/sys/key-status'],
+  readLicenceStatus: ['GET', '/sys/license/status'],
   readHaStatus: ['GET', '/sys/ha-status'],
   readRawEntry: ['GET', '/sys/raw/{{key}}'],
   auditHash: ['POST', '/sys/audit-hash/{{device}}'],

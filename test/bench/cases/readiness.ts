@@ -23,7 +23,9 @@ export const benchmark: Benchmark = {
   runs: 3,
   async prepare() {
     const servers = await Promise.all(CLUSTERS.map(() => startServers({ peers: 1, shares: 1 })));
-    const close = async (): Promise<void> => void (await Promise.all(servers.map((one) => one.close())));
+    const close = async (): Promise<void> => {
+      await Promise.all(servers.map((one) => one.close()));
+    };
     const [cwd, env] = [servers[0]?.folder ?? '', environment()];
     const write = (name: string, text: string): Promise<void> => writeFile(join(cwd, name), text, { mode: 0o600 });
     const run = async (...args: string[]): Promise<string> =>

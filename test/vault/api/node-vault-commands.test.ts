@@ -88,6 +88,7 @@ const REQUEST_LINES: Readonly<Record<EndpointName, string>> = {
   readPlugin: 'GET /v1/sys/plugins/catalog/database/a%3Fb',
   readServerConfig: 'GET /v1/sys/config/state/sanitized',
   readKeyStatus: 'GET /v1/sys/key-status',
+  readLicenceStatus: 'GET /v1/sys/license/status',
   readHaStatus: 'GET /v1/sys/ha-status',
   readRawEntry: 'GET /v1/sys/raw/core/keyring',
   auditHash: 'POST /v1/sys/audit-hash/file',
