@@ -19,6 +19,7 @@ import { findNewestSnapshot, getAnswer, Installation, listVerdicts } from './ins
  */
 
 const CANARY = 'quorate/data/canary';
+const STILL_SEALED = /^exit status 3:/;
 /** The last two delete the administrator's folder. */
 const CLUSTER_LOSSES = ['custodian', 'server', 'cluster', 'administrator', 'region'] as const;
 type ClusterLoss = (typeof CLUSTER_LOSSES)[number];
@@ -41,13 +42,13 @@ const SCENARIOS: readonly Scenario[] = [
     name: 'every custodian is needed',
     hasSpareCustodian: false,
     gaps: ['custodian'],
-    fatal: ['custodian', /^error +(?!usage).*(?:share|sealed)/m],
+    fatal: ['custodian', STILL_SEALED],
     plant: (site) => site.prove(),
   },
   {
     name: 'a custodian missed the drill, and has lost their share',
     gaps: ['custodian'],
-    fatal: ['custodian', /^error +(?!usage).*(?:share|sealed)/m],
+    fatal: ['custodian', STILL_SEALED],
     async plant(site) {
       const drilled = shuffle('present', site.live.shares).slice(1);
       await site.prove({ drilled });
@@ -128,7 +129,7 @@ async function prepareLosses(
   const [near, far] = [await findNewestSnapshot(site.near), await findNewestSnapshot(site.far)];
   const runOnLaptop = async (given: readonly string[], ...args: readonly string[]): Promise<void> => {
     const { status, stderr } = await site.runWithShares(given, ...args);
-    if (status !== 0) throw new Error(stderr);
+    if (status !== 0) throw new Error(`exit status ${status}: ${stderr}`);
   };
   const loseCluster = async (): Promise<void> => {
     await cluster.stop();
