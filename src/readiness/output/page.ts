@@ -22,6 +22,7 @@ const STYLE = `
 .matrix { table-layout: fixed; }
 .matrix th { white-space: normal; vertical-align: bottom; padding-right: .4rem; font-size: .85rem; }
 .matrix td { padding-right: .4rem; }
+.matrix thead td { border: 0; }
 .matrix a { color: inherit; }
 .gap { color: var(--bad); }
 .no { color: var(--bad); font-weight: 700; background: var(--badtint); padding: 0 .3rem; }

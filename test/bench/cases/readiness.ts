@@ -52,10 +52,10 @@ export const benchmark: Benchmark = {
           await write(`${name}.asc`, publicKey.armor());
           custodians.push({ name, pgp: { file: `${name}.asc`, fingerprint: publicKey.getFingerprint() } });
         }
-        const key = at(
-          JSON.parse(await run('shares', 'enroll', 'wallet0', '--home', node, '--format', 'json')),
-          'signingKey',
-        );
+        // A node has one signing key, and a state file for each wallet.
+        let key: unknown;
+        for (const wallet of WALLETS)
+          key = at(JSON.parse(await run('shares', 'enroll', wallet, '--home', node, '--format', 'json')), 'signingKey');
         nodes[node] = {
           'cluster': CLUSTERS[index],
           'signing-key': key,
