@@ -61,6 +61,8 @@ export function createTerminalParticipantPrompts(
     { isResumable: options.homes === undefined, isEncrypted: (message) => programs.gpg.isMessage(message) },
   );
   let isHeadingShown = false;
+  /** True while a drill's further share from the command line is checked. No prompt replaces that share. */
+  let isShareFinal = false;
 
   async function askShare(request: SharePromptDetails): Promise<ShareInput | null> {
     output.say();
@@ -150,6 +152,7 @@ export function createTerminalParticipantPrompts(
 
     async nextShare(request) {
       const source = sources.shift();
+      isShareFinal = source !== undefined && request.isOptional === true;
       // A command line that supplied all required shares is not asked for optional ones.
       const mayAsk = prompts.interactive && (request.isOptional !== true || isHeadingShown);
       if (source === undefined) return mayAsk ? askShare(request) : null;
@@ -160,7 +163,7 @@ export function createTerminalParticipantPrompts(
 
     refused(error) {
       // At a terminal the custodian can retry. An unattended run must fail.
-      if (!prompts.interactive) return Promise.reject(error);
+      if (!prompts.interactive || isShareFinal) return Promise.reject(error);
       showRecoverableError(context, error);
       return Promise.resolve();
     },

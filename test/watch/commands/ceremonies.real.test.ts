@@ -69,7 +69,8 @@ describeOn('vault')('quorate watch, with the log of HashiCorp Vault itself', () 
     const log = join(live.cluster.peers[0]!.folder, 'server.log');
     const judged = (): Promise<Ended> => quorate(['watch', '--once', log, '--format', 'json'], { cwd: folder });
     const rekeys = readFileSync(log, 'utf8').split('rekey initialized').length - 1;
-    expect([rekeys, errorCode(await judged())]).toEqual([1, 'file-invalid']);
+    // The third share is tested in a round of its own.
+    expect([rekeys, errorCode(await judged())]).toEqual([2, 'file-invalid']);
     await callerOf(live)('PUT', 'sys/rekey/init', { body: { secret_shares: 3, secret_threshold: 2 }, token: '' });
     const found = JSON.parse((await judged()).stdout) as { readonly alerts: readonly object[] };
     expect(found.alerts).toMatchObject([{ rule: 'quorum-operation', count: 1 }]);

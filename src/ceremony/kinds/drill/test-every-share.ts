@@ -68,7 +68,7 @@ async function promptForFurtherShare(
   try {
     return await promptForShare(withSharePrompts(run, set), question, { unlistedShare: false, roster: set.roster });
   } catch (error) {
-    // An unattended run cannot ask again. One bad file must not discard the results of the other custodians.
+    // A share from the command line is not asked for again. One bad file must not discard the other results.
     if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
     run.people.say(`  refused: ${error.message}`);
     if (error.code !== 'share-duplicate') await run.record(buildDrilledShareEvent({ holder: UNIDENTIFIED }, false));
