@@ -33,6 +33,7 @@ import {
   withDecryptedShare,
 } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
+import { listNodesWithLostShare } from './share-retirement-checks.ts';
 import { signNodeStatement, serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
@@ -166,7 +167,11 @@ async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare)
     withDecryptedShare(wallet, node, epoch, (decrypted) =>
       isSameShare(decrypted, buildHeader(epoch, decrypted.header.previous), newShare.share),
     );
-  if (newShare.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
+  const current = view.epochs.get(view.committed);
+  // If a node has lost its share of a committed revert, the same revert again is a repair and not a retry.
+  const isRepair =
+    newShare.from !== undefined && current !== undefined && listNodesWithLostShare(wallet, current).length > 0;
+  if (newShare.epoch === undefined && view.committed > 0 && !isRepair && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment, isAcceptedByVerifier: false };
   }
   const epoch = newShare.epoch ?? (await chooseEpoch(wallet, node, localState, view, buildHeader, isStored));

@@ -245,6 +245,22 @@ describe('going back', () => {
     expect(await prepareShareRevert(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
   });
 
+  it('can be repeated after a node has lost its share of the first revert', async () => {
+    const { wallet, all, north, move, settle } = setUp();
+    const revert = async (): Promise<void> => {
+      for (const node of all) await prepareShareRevert(wallet, node.over(), 1);
+      await settle();
+    };
+    for (const epoch of [1, 2]) await move(epoch);
+    await revert();
+    north.disk.keys.delete(3);
+    expect(await runNextRefreshStep(wallet, north.over())).toEqual({ did: 'lost', epoch: 3 });
+    await settle();
+    await revert();
+    for (const node of all)
+      expect((await loadSharesAtNodeBoot(wallet, node.over())).shares).toMatchObject([{ epoch: 4 }]);
+  });
+
   it('is not committed when the nodes go to different epochs', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
