@@ -8,6 +8,7 @@ import { type ForwardProxy, mentionIgnoredProxyVariableInError, mentionProxyInEr
 import type { PortForwarder } from '../kubernetes/port-forward.ts';
 import {
   findPodNameInCertificate,
+  getLeafCertificate,
   getLeafFingerprint,
   openTlsConnection,
   findTlsVerificationError,
@@ -150,7 +151,7 @@ export class PeerHttpAgent extends Agent {
         const fingerprint = getLeafFingerprint(socket);
         if (verificationError === undefined && fingerprint !== undefined) {
           const podName = isPod ? findPodNameInCertificate(tlsConfig, socket.getPeerCertificate()) : undefined;
-          onCertificate(fingerprint, podName ?? tlsConfig.expected, socket.getPeerX509Certificate()?.validToDate);
+          onCertificate(fingerprint, podName ?? tlsConfig.expected, getLeafCertificate(socket)?.validToDate);
         }
         settle(verificationError);
       });

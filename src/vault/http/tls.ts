@@ -113,10 +113,15 @@ export function findPodNameInCertificate(
   );
 }
 
+/** Avoids `getPeerX509Certificate`: on Node 24, each call removes the returned certificate from the socket's chain. */
+export function getLeafCertificate(socket: TLSSocket): X509Certificate | undefined {
+  const { raw } = socket.getPeerCertificate() as Partial<PeerCertificate>;
+  return raw && new X509Certificate(raw);
+}
+
 /** Returns the SHA-256 of the peer's leaf certificate, in hexadecimal. */
 export function getLeafFingerprint(socket: TLSSocket): string | undefined {
-  const certificate = socket.getPeerX509Certificate();
-  return certificate?.fingerprint256.replaceAll(':', '').toLowerCase();
+  return getLeafCertificate(socket)?.fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
 /** Returns the error that forbids using an established connection, or undefined if the peer is verified. */
@@ -128,7 +133,7 @@ export function findTlsVerificationError(
 ): QuorateError | undefined {
   // `authorizationError` is a code string, although Node's types declare an Error.
   if (tlsConfig.checkAuthority && !socket.authorized)
-    return createTlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
+    return createTlsError(name, String(socket.authorizationError), getLeafCertificate(socket), isPod);
   if (tlsConfig.pin === undefined || getLeafFingerprint(socket) === tlsConfig.pin) return undefined;
   return new QuorateError('server-identity', `${name} has a certificate that does not match the pin`, {
     hint: "If the certificate was renewed, confirm the new fingerprint with the server's operator, and pin it. Otherwise suspect a man-in-the-middle.",

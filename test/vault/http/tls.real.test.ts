@@ -102,6 +102,17 @@ describe('TLS', () => {
     }
   });
 
+  it("reports the fingerprint and expiry of the leaf, also with a pin and the CA in the server's chain", async () => {
+    const { address } = await start(fine, { tls: { cert: `${pems.certificate}\n${pems.ca}`, key: pems.key } });
+    for (const settings of [{ ca: files.ca }, { pin: fingerprint }, { ca: files.ca, pin: fingerprint }]) {
+      const peer = peerAt(address, settings);
+      await peer.sealStatus();
+      peer.close();
+      expect(peer.certificate).toBe(fingerprint);
+      expect(peer.certificateExpiry).toEqual(new X509Certificate(pems.certificate).validToDate);
+    }
+  });
+
   it('shows a client certificate, and says so when one is missing', async () => {
     const { address, seen } = await start(fine, {
       tls: { cert: pems.certificate, key: pems.key, ca: pems.ca, requestCert: true, rejectUnauthorized: true },
