@@ -267,8 +267,11 @@ export class Platform {
   #checkRetirement(name: string, epoch: number): void {
     this.noteShares();
     this.retirements += 1;
-    const { state, keys } = this.disk(name);
+    const { state, keys, statements } = this.disk(name);
     const next = state?.committed ?? 0;
+    // A documented limit: with its disk and its store both rolled back, a node cannot know that it committed the epoch.
+    // Such a history must still end with a wallet that can sign.
+    if (next < epoch && computeWalletState(this.wallet, statements).epochs.get(epoch)?.votes.has(name) !== true) return;
     const isBackedUp =
       !this.setup.hasBackups ||
       this.setup.nodes.every((one) => this.backups.some((backup) => backup.node === one && backup.epoch >= next));
