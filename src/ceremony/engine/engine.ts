@@ -1,3 +1,4 @@
+import type { Departure } from '../../config/readiness.ts';
 import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -55,6 +56,8 @@ export interface CeremonyEnvironment extends Omit<CeremonyContext, 'folder' | 'e
   readonly quorate: { readonly version: string; readonly build: string };
   /** Codes of the checks that may fail, each with the reason to record. */
   readonly accepted: ReadonlyMap<string, string>;
+  /** No share is encrypted to a key that one of these has exposed. */
+  readonly departures?: readonly Departure[] | undefined;
   /** Asks the administrator a yes/no question; undefined without a terminal. */
   readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
   /** For a resumed ceremony: replaces the script's restart command from now on. */
@@ -213,6 +216,7 @@ async function runPreflightAndSteps(
     environment.scriptFolder,
     environment.tools,
     validityDays,
+    environment.departures,
   );
   const steps = kind.steps(script, keys);
   let currentStep: string | undefined;

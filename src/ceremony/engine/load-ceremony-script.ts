@@ -1,3 +1,4 @@
+import type { Departure } from '../../config/readiness.ts';
 import type { CeremonyKind } from './ceremony-kind.ts';
 import { loadPgpKeys, type PgpKeyReference, type PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import { loadCeremonyKind } from './ceremony-kind-registry.ts';
@@ -42,6 +43,7 @@ export async function checkCeremonyScriptPublicKeys(
   folder: string,
   tools: CeremonyDependencies,
   minimumValidityDays: number,
+  departures: readonly Departure[] = [],
 ): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
   const references: PgpKeyReference[] = listCeremonyScriptCustodians(script).flatMap(({ name, pgp }) =>
     pgp === undefined ? [] : [{ holder: name, pgp }],
@@ -49,7 +51,25 @@ export async function checkCeremonyScriptPublicKeys(
   const root = (script as { 'root-token'?: { pgp: PgpKeyReference['pgp'] } })['root-token'];
   if (root !== undefined) references.push({ holder: 'root token', pgp: root.pgp });
   const { keys, findings } = await loadPgpKeys(references, folder, tools, minimumValidityDays);
-  return { keys, findings: [...findings, ...checkNoPlaceholderSshKeys(script)] };
+  return {
+    keys,
+    findings: [...findings, ...checkNoPlaceholderSshKeys(script), ...checkNoExposedKeys(references, departures)],
+  };
+}
+
+function checkNoExposedKeys(
+  references: readonly PgpKeyReference[],
+  departures: readonly Departure[],
+): PreflightFinding[] {
+  return references
+    .filter(({ pgp }) => departures.some(({ keys }) => keys.includes(pgp.fingerprint)))
+    .map(({ holder }) =>
+      failedCheck(
+        'exposed-key',
+        `the OpenPGP key for ${holder} is exposed, according to readiness.departures in quorate.yaml`,
+        'Remove this person from the script, or use a new key of theirs from quorate custodian init.',
+      ),
+    );
 }
 
 /** The placeholder that `ceremony new` writes for an SSH key fingerprint. */

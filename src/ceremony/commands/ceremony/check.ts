@@ -53,6 +53,7 @@ export const command = defineCommand({
       dirname(path),
       tools,
       policy['shortest-key-validity-days'],
+      (await context.config())?.readiness.departures,
     );
     const allFindings: PreflightFinding[] = [...findings];
     if (values.live === true) {

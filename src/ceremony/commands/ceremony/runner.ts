@@ -197,6 +197,7 @@ async function buildCeremonyEnvironment(
   return {
     ...target,
     policy: cluster.policy,
+    departures: (await context.config())?.readiness.departures,
     tools: await createCeremonyDependencies(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
