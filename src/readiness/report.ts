@@ -5,7 +5,7 @@ import { countPeople, type PersonReport } from './answers/concentration.ts';
 import { type KeyEntry, listKeys } from './answers/inventory.ts';
 import { People } from './answers/people.ts';
 import { assessWallet } from './answers/wallet.ts';
-import type { Expiry, Facts } from './facts/facts.ts';
+import { type Expiry, type Facts, isUnreadable } from './facts/facts.ts';
 import type { Holding } from './offboarding/holding.ts';
 import { describeDeparture, listHoldings } from './offboarding/holdings.ts';
 
@@ -87,8 +87,18 @@ export function buildReadinessReport(facts: Facts): ReadinessReport {
     people: countPeople(facts, people),
     expiries: listExpiries(facts, answers),
     keys: listKeys(facts),
-    unchecked: facts.unchecked,
+    unchecked: [...listStoppedPeers(facts), ...facts.unchecked],
   };
+}
+
+/** A cluster that is down can still be restorable, so its answers alone would not show the outage. */
+function listStoppedPeers({ clusters }: Facts): readonly string[] {
+  return clusters.flatMap(({ name, live }) => {
+    const stopped = isUnreadable(live) ? [] : live.peers.filter(({ isServing }) => !isServing);
+    return stopped.length === 0
+      ? []
+      : `Servers of ${name} are sealed or unreachable, and count as lost: ${stopped.map((peer) => peer.name).join(', ')}. Run quorate status --cluster ${name}.`;
+  });
 }
 
 const hasLapsed = ({ until }: AcceptedRisk, now: Date): boolean =>

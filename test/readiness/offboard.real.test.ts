@@ -13,7 +13,7 @@ import { peersOf } from '../support/ceremony.ts';
 import { prepareRotation } from '../support/rotation.ts';
 import { sharedCustodians } from '../support/wallet-backup.ts';
 import { succeed } from '../support/wallet-fixture.ts';
-import { getAnswer, Installation } from './installation.ts';
+import { findNewestSnapshot, getAnswer, Installation } from './installation.ts';
 
 const custodians = sharedCustodians();
 const NAMES = ['Anna', 'Bert', 'Cora', 'Dora'];
@@ -42,7 +42,22 @@ it(
     await writeFile(site.path('signers'), signers.join(''));
     await site.edit('quorate.yaml', (text) => `# Reviewed.\n${text}  signers: [signers]\npeople: [[Erin, Anna]]\n`);
     await site.prove();
-    expect((await site.report()).ready).toBe(true);
+    const ready = await site.report();
+    expect(ready.ready).toBe(true);
+    expect(ready.expiries.map(({ name }) => name)).toContain('server certificate of prod/peer-1');
+    // Dora's drill says nothing about another person, or about another share.
+    const drilled = await readFile(site.path('roster.yaml'), 'utf8');
+    for (const edited of [
+      drilled.replace('Dora', 'Emil'),
+      drilled.replace(shares[3]!.fingerprint.sha256, 'a'.repeat(64)),
+    ]) {
+      await writeFile(site.path('roster.yaml'), edited);
+      const { evidence } = getAnswer(await site.report(), 'prod', 'custodian');
+      expect(evidence.map(({ description }) => description).toSorted()).toEqual(
+        NAMES.slice(0, 3).map((name) => `drill of ${name} for the shares of prod`),
+      );
+    }
+    await writeFile(site.path('roster.yaml'), drilled);
     const oldSecretId = await readFile(site.path('secret-id'), 'utf8');
     const offboard = async (...args: readonly string[]): Promise<readonly Holding[]> => {
       const { stdout, stderr, status } = await site.run('offboard', 'anna', ...args, '--format', 'json');
@@ -67,11 +82,26 @@ it(
     const scripts = listed.flatMap(({ script }) => script ?? []);
     await succeed(site.runWithShares(live.shares.slice(1, 3), 'ceremony', 'run', scripts[0] ?? ''));
     expect(await logIn(live, oldSecretId)).toBeUndefined();
+    const listCommands = async (loss: string): Promise<string[]> =>
+      (await offboard())
+        .filter(({ affects }) => affects?.loss === loss)
+        .map(({ next }) => next.split(' ').slice(0, 3).join(' '));
+    expect(await listCommands('administrator')).toEqual(['quorate snapshot save', 'quorate snapshot save']);
+    expect(new Set(await listCommands('custodian'))).toEqual(new Set(['quorate ceremony run']));
+    const reviewed = await readFile(scripts[1] ?? '', 'utf8');
+    await writeFile(
+      site.path('old-key.yaml'),
+      reviewed.replace('key of Dora', 'key of Anna').replace(people[3]!.fingerprint, people[0]!.fingerprint),
+    );
+    for (const verb of ['check', 'run']) {
+      const { status, stdout, stderr } = await site.run('ceremony', verb, 'old-key.yaml');
+      expect([status === 0, stdout + stderr]).toEqual([false, expect.stringContaining('key for Dora is exposed')]);
+    }
     const rotation = await prepareRotation({
       live,
       crew: people,
       roster: await loadRoster(site.path('roster.yaml')),
-      script: parse(await readFile(scripts[1] ?? '', 'utf8')) as { ceremony: string },
+      script: parse(reviewed) as { ceremony: string },
       setting: { scriptFolder: site.laptop, cluster: { name: 'prod', peers: peersOf(live.cluster) } },
       onAct: (say) => (/restart/i.test(say) ? live.cluster.restart(0) : Promise.resolve()),
     });
@@ -83,7 +113,14 @@ it(
     expect(await listKinds()).toEqual(['snapshot', 'signer']);
     expect(getAnswer(await site.report(), 'prod', 'custodian').survives).toBe('no');
 
+    expect(new Set(await listCommands('custodian'))).toEqual(new Set(['quorate snapshot save']));
     await site.saveSnapshots();
+    expect(await listCommands('administrator')).toEqual([]);
+    expect(new Set(await listCommands('custodian'))).toEqual(new Set(['quorate snapshot verify']));
+    const newest = (await findNewestSnapshot(site.near)) ?? '';
+    await succeed(
+      site.runWithShares([...rotation.newShares().values()].slice(0, 2), 'snapshot', 'verify', newest, '--open'),
+    );
     for (const { kind, next } of await offboard()) {
       if (kind === 'snapshot') execFileSync('sh', ['-c', next]);
       else
@@ -92,7 +129,15 @@ it(
     expect(await offboard()).toEqual([]);
     const after = await site.report();
     expect(getAnswer(after, 'prod', 'custodian').survives).toBe('yes');
-    expect(getAnswer(after, 'prod', 'cluster').reason).toContain('has other shares');
+    expect(getAnswer(after, 'prod', 'cluster').survives).toBe('yes');
     expect(getAnswer(after, 'prod', 'administrator').reason).toMatch(/recovery kit is outdated/);
+
+    await live.cluster.restart(0);
+    const sealed = await site.report();
+    expect(getAnswer(sealed, 'prod', 'server')).toMatchObject({
+      survives: 'unknown',
+      reason: 'prod has no active node',
+    });
+    expect(getAnswer(sealed, 'prod', 'cluster').survives).toBe('yes');
   },
 );

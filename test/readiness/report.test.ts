@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { LiveCluster } from '../../src/readiness/facts/facts.ts';
 import { parseSignerEntries } from '../../src/readiness/facts/read-signers.ts';
 import { formatReadinessReport } from '../../src/readiness/output/text.ts';
 import { buildReadinessReport } from '../../src/readiness/report.ts';
@@ -18,6 +19,19 @@ describe('the readiness report', () => {
       'yes',
     );
     expect(ask('custodian', { drills: { ...drills, Cy: -3 } })?.reason).toContain('dated in the future');
+  });
+
+  it('names the servers that are down', () => {
+    const facts = createFacts();
+    const clusters = facts.clusters.map((cluster) => {
+      const live = cluster.live as LiveCluster;
+      return {
+        ...cluster,
+        live: { ...live, peers: live.peers.map((one) => ({ ...one, isServing: one.name !== 'b' })) },
+      };
+    });
+    expect(buildReadinessReport(facts).unchecked).toEqual([]);
+    expect(buildReadinessReport({ ...facts, clusters }).unchecked).toEqual([expect.stringContaining('as lost: b.')]);
   });
 
   it('counts two names of one person once', () => {

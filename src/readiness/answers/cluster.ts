@@ -72,8 +72,8 @@ export function assessCluster(facts: Facts, people: People, cluster: ClusterFact
     const snapshot =
       elsewhere.length === 0 && !isGap(restore)
         ? answerUnknown(
-            `no folder under clusters.${name}.snapshots is known to be in another region`,
-            `quorate snapshot save DIR --cluster ${name}`,
+            `no folder under clusters.${name}.snapshots is known to be in another region; add one as { folder: DIR, region: NAME }`,
+            `quorate snapshot save DIR --cluster ${name} # after you edit quorate.yaml`,
           )
         : restoreFrom(elsewhere.length === 0 ? cluster.snapshots : elsewhere);
     const rebuild = requireAll('by restoring a snapshot in another region', [snapshot, assessKit(facts, region)]);
@@ -91,7 +91,8 @@ export function assessCluster(facts: Facts, people: People, cluster: ClusterFact
       ...shares,
       ...askQuorums((quorum) => assessAdministratorAbsence(facts, people, name, quorum)),
     ]),
-    server: orRestore(failover, restore),
+    // An outage is never reported as ready, even if a snapshot could end it.
+    server: live.hasActiveNode ? orRestore(failover, restore) : failover,
     cluster: restore,
     seal,
     node: NO_NODES,

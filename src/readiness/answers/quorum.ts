@@ -24,6 +24,8 @@ export interface QuorumMember {
   readonly proofs: readonly {
     readonly kind: 'drill' | 'trial-restore';
     readonly time: string;
+    /** The name of the evidence in the report. Default: its kind. */
+    readonly occasion?: string;
     readonly invalidatedBy?: string | undefined;
   }[];
 }
@@ -45,7 +47,7 @@ export function assessQuorum(quorum: Quorum, policy: EvidencePolicy, absent?: Qu
   const evidence = present.flatMap((member) => {
     const proof = findProof(member);
     if (proof === undefined) return [];
-    const occasion = proof.kind === 'drill' ? 'drill' : 'trial restore';
+    const { occasion = proof.kind.replace('-', ' ') } = proof;
     return citeEvidence(proof.kind, `${occasion} of ${member.name} for ${name}`, proof.time, policy);
   });
   if (evidence.length >= threshold) return answerYes(`a threshold of ${name} is proved`, evidence);

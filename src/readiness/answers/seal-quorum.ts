@@ -28,10 +28,22 @@ export function buildSealQuorum(facts: Facts, people: People, cluster: string, s
   const { roster } = seal;
   if (roster === undefined || isUnreadable(roster)) return undefined;
   const records = listSealRecords(facts, cluster, seal.namespace);
-  const listProofs = ({ holder, 'proved-at': time }: RosterEntry): QuorumMember['proofs'] => {
+  const drilled = records.flatMap(({ lines }) => listDrilledShares(lines)).filter(({ ok }) => ok);
+  const listProofs = ({ holder, fingerprint, 'proved-at': time }: RosterEntry): QuorumMember['proofs'] => {
     if (time === undefined) return [];
     const failure = records.find((record) => hasRejectedShare(record, holder, time));
-    return [{ kind: 'drill', time, invalidatedBy: failure && `the servers rejected shares in ${failure.opened.id}` }];
+    // An edit of the roster must not move a proof to another person or share.
+    const contradiction = drilled.find(
+      (one) =>
+        one.fingerprint !== undefined &&
+        Date.parse(one.time) >= Date.parse(time) &&
+        (one.fingerprint === fingerprint.sha256 ? !people.isSame(one.holder, holder) : one.holder === holder),
+    );
+    const invalidatedBy =
+      (failure && `the servers rejected shares in ${failure.opened.id}`) ??
+      (contradiction && `the roster's entry differs from the share that ${contradiction.holder} submitted in a drill`);
+    const isDrilled = drilled.some((one) => one.holder === holder && one.fingerprint === fingerprint.sha256);
+    return [{ kind: 'drill', time, occasion: isDrilled ? 'drill' : 'roster entry', invalidatedBy }];
   };
   return {
     name: `the shares of ${seal.name}`,

@@ -55,6 +55,9 @@ export function listSnapshotTests(facts: Facts, { name, snapshots }: ClusterFact
     });
 }
 
+export const formatSnapshotSaveCommand = (cluster: string, folder: string): string =>
+  `quorate snapshot save ${quoteShellWord(folder)} --cluster ${cluster}`;
+
 export function formatSnapshotTestCommand(cluster: string, { path, manifest }: ListedSnapshot): string {
   const seal = manifest.seal === 'shamir' ? '' : ' --seal-config FILE';
   return `quorate snapshot verify ${quoteShellWord(path)} --open --cluster ${cluster}${seal}`;
@@ -66,13 +69,13 @@ export function assessSnapshots(facts: Facts, cluster: ClusterFacts, folders: re
   if (first !== undefined) return chooseBest(first, ...others);
   return answerUnknown(
     `quorate.yaml names no folder under clusters.${cluster.name}.snapshots`,
-    `quorate snapshot save DIR --cluster ${cluster.name}`,
+    `quorate snapshot save DIR --cluster ${cluster.name} # and add snapshots: [DIR]`,
   );
 }
 
 function assessFolder(facts: Facts, cluster: ClusterFacts, { folder, newest, saved }: SnapshotFolder): Answer {
-  const save = `quorate snapshot save ${quoteShellWord(folder)} --cluster ${cluster.name}`;
-  if (newest === undefined) return answerNo(`${folder} has no snapshot of ${cluster.name}`, save);
+  const save = formatSnapshotSaveCommand(cluster.name, folder);
+  if (newest === undefined) return answerNo(`${folder} has no snapshot of ${cluster.name} with a manifest`, save);
   if (isUnreadable(newest))
     return answerUnknown(
       saved.length === 0 ? newest.problem : `the newest snapshot is unusable: ${newest.problem}`,

@@ -39,6 +39,7 @@ export function listUncheckedHoldings({ config }: Facts, { kind, name, epochs }:
     .map(([cluster]) => cluster);
   return [
     'Revoke their own Vault logins and tokens, and their API keys: quorate access key list.',
+    'If they handled the SecretID of a backup machine, replace it: quorate help snapshot setup.',
     'End manually issued tickets of unfinished ceremonies: quorate custodian ticket RECORD --end.',
     'Delete old snapshots and backups in folders that this machine cannot read, and in other storage.',
     ...(withoutRoster.length === 0

@@ -7,7 +7,8 @@ import { formatUtcMinute, formatCount } from '../../core/text-layout.ts';
 import { filterRecordLines, findRecordedChecks } from '../../record/events.ts';
 import type { People } from '../answers/people.ts';
 import { listSealRecords } from '../answers/seal-quorum.ts';
-import { type ClusterFacts, type Facts, isUnreadable, type SealFacts } from '../facts/facts.ts';
+import { assessSnapshots, formatSnapshotSaveCommand } from '../answers/snapshots.ts';
+import { type ClusterFacts, type Facts, isUnreadable, type SealFacts, type SnapshotFolder } from '../facts/facts.ts';
 import { isBackupCustodianExposed, isShareExposed } from './exposure.ts';
 import type { Holding } from './holding.ts';
 import { getLoginScriptPath, getRotationScriptPath } from './script-paths.ts';
@@ -19,10 +20,10 @@ export function listPersonHoldings(facts: Facts, people: People, departure: Depa
   return [
     ...listTickets(facts, people, departure),
     ...listLogins(facts, departure),
-    ...facts.clusters.flatMap((cluster) => [
-      ...cluster.seals.flatMap((seal) => listShares(facts, people, departure, cluster.name, seal)),
-      ...listSnapshots(facts, people, departure, cluster),
-    ]),
+    ...facts.clusters.flatMap((cluster) => {
+      const shares = cluster.seals.flatMap((seal) => listShares(facts, people, departure, cluster.name, seal));
+      return [...shares, ...listSnapshots(facts, people, departure, cluster, shares[0])];
+    }),
     ...listBackupHoldings(facts, people, departure),
     ...listSignerEntries(facts, people, departure),
   ];
@@ -55,20 +56,29 @@ function listTickets({ records, policy }: Facts, people: People, departure: Depa
 }
 
 function listLogins(facts: Facts, departure: Departure): readonly Holding[] {
-  const isReplaced = (cluster: string): boolean =>
-    listSealRecords(facts, cluster).some(({ lines }) =>
-      findRecordedChecks(lines, CEREMONY_LOGIN_REPLACED_CHECK).some(
-        ({ ok, time }) => ok && Date.parse(time) > Date.parse(departure.time),
-      ),
-    );
-  return departure.logins
-    .filter((cluster) => Object.hasOwn(facts.config.clusters, cluster) && !isReplaced(cluster))
-    .map((cluster) => ({
-      kind: 'secret-id',
-      description: `the SecretID with which ceremonies log in to ${cluster}`,
-      ...runScript(getLoginScriptPath(facts.config, departure, cluster)),
-      affects: { kind: 'cluster', name: cluster, loss: 'administrator' },
-    }));
+  return facts.clusters
+    .filter(({ name }) => departure.logins.includes(name))
+    .flatMap(({ name, snapshots }): Holding[] => {
+      const affects = { kind: 'cluster', name, loss: 'administrator' } as const;
+      const replacement = listSealRecords(facts, name)
+        .flatMap(({ lines }) => findRecordedChecks(lines, CEREMONY_LOGIN_REPLACED_CHECK))
+        .find(({ ok, time }) => ok && Date.parse(time) > Date.parse(departure.time));
+      if (replacement === undefined) {
+        const description = `the SecretID with which ceremonies log in to ${name}`;
+        return [
+          { kind: 'secret-id', description, ...runScript(getLoginScriptPath(facts.config, departure, name)), affects },
+        ];
+      }
+      // A recovery restores the newest snapshot, with the SecretIDs of its time.
+      return snapshots
+        .filter(({ saved: [newest] }) => newest && Date.parse(newest.manifest.taken) < Date.parse(replacement.time))
+        .map(({ folder }) => ({
+          kind: 'snapshot',
+          description: `the old SecretID of ${name}, after a restore of the newest snapshot in ${folder}`,
+          next: formatSnapshotSaveCommand(name, folder),
+          affects,
+        }));
+    });
 }
 
 function listShares(
@@ -90,13 +100,18 @@ function listShares(
   return [{ kind: 'share', description, ...runScript(getRotationScriptPath(config, departure, name)), affects }];
 }
 
-/** A rotation replaces the shares in the cluster, but not in earlier snapshots. */
+/**
+ * A rotation replaces the shares in the cluster, but not in earlier snapshots.
+ * @param share a share that is still to be replaced.
+ */
 function listSnapshots(
   facts: Facts,
   people: People,
   departure: Departure,
-  { name, snapshots }: ClusterFacts,
+  cluster: ClusterFacts,
+  share: Holding | undefined,
 ): readonly Holding[] {
+  const { name, snapshots } = cluster;
   const exposedGeneration = departure.generations[name];
   if (exposedGeneration === undefined) return [];
   const records = listSealRecords(facts, name);
@@ -110,10 +125,13 @@ function listSnapshots(
     return replacement === undefined || Date.parse(time) < Date.parse(replacement.time);
   };
   const affects = { kind: 'cluster', name, loss: 'custodian' } as const;
-  const describe = (paths: readonly string[], place: string): Holding[] => {
+  const describe = (paths: readonly string[], place: string, successors: readonly SnapshotFolder[]): Holding[] => {
     if (paths.length === 0) return [];
     const description = `${formatCount(paths.length, 'snapshot', 'snapshots')} ${place} that the old share helps to decrypt; delete only after a snapshot with the new shares has passed its test`;
-    return [{ kind: 'snapshot', description, next: `rm ${paths.map(quoteShellWord).join(' ')}`, affects }];
+    // Never suggest deleting the only snapshot that is known to work.
+    const next =
+      share?.next ?? assessSnapshots(facts, cluster, successors).next ?? `rm ${paths.map(quoteShellWord).join(' ')}`;
+    return [{ kind: 'snapshot', description, next, affects }];
   };
   const listed = new Set(snapshots.flatMap(({ saved }) => saved.map(({ path }) => path)));
   const ofCeremonies = records
@@ -133,11 +151,13 @@ function listSnapshots(
         : describe(
             saved.filter(({ manifest }) => opens(manifest.taken, manifest)).map(({ path }) => path),
             `in ${folder}`,
+            [{ folder, saved, newest }],
           ),
     ),
     ...describe(
       ofCeremonies.map(({ path }) => path),
       'from ceremonies',
+      snapshots,
     ),
   ];
 }
@@ -188,7 +208,9 @@ function listBackupHoldings({ config, wallets }: Facts, people: People, departur
         .map(({ folder }) => folder);
       if (folders.length > 0) {
         const description = `${formatCount(folders.length, 'backup', 'backups')} of ${name} that the old piece helps to decrypt; delete only after a later epoch's backup has passed its drills`;
-        holdings.push({ kind: 'backup', description, next: `rm -r ${folders.map(quoteShellWord).join(' ')}`, affects });
+        // While another holding remains, these backups may be the only ones.
+        const next = holdings[0]?.next ?? `rm -r ${folders.map(quoteShellWord).join(' ')}`;
+        holdings.push({ kind: 'backup', description, next, affects });
       }
       return holdings;
     }),
@@ -213,7 +235,7 @@ function listSignerEntries({ signers, policy }: Facts, people: People, departure
       .map(({ line }) => ({
         kind: 'signer',
         description: `the signer entry in line ${line} of ${file}`,
-        next: `add the option valid-before="${end}" to that line`,
+        next: `add the option valid-before="${end}" before the key type in that line`,
       }));
   });
 }

@@ -38,7 +38,12 @@ export function renderReplacementScripts(
       const remaining = roster.shares.filter(
         (entry) => !config.readiness.departures.some((one) => isExposedBy(one, entry)),
       );
-      const edits = listEdits(facts, roster, remaining);
+      const edits = [
+        ...(departure.kind === 'laptop'
+          ? [`To keep ${departure.name} as a custodian, add their new keys from quorate custodian init.`]
+          : []),
+        ...listEdits(facts, roster, remaining),
+      ];
       const script = {
         ceremony: getRotationKind(roster),
         title: `New shares of ${name} after a departure`.slice(0, 200),
