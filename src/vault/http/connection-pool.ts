@@ -8,8 +8,8 @@ import { type ForwardProxy, mentionIgnoredProxyVariableInError, mentionProxyInEr
 import type { PortForwarder } from '../kubernetes/port-forward.ts';
 import {
   findPodNameInCertificate,
+  getFingerprint,
   getLeafCertificate,
-  getLeafFingerprint,
   openTlsConnection,
   findTlsVerificationError,
   type PeerTlsConfig,
@@ -147,11 +147,11 @@ export class PeerHttpAgent extends Agent {
           settle(new QuorateError('bug', 'the connection is not TLS'));
           return;
         }
-        const verificationError = findTlsVerificationError(name, socket, tlsConfig, isPod);
-        const fingerprint = getLeafFingerprint(socket);
-        if (verificationError === undefined && fingerprint !== undefined) {
+        const leaf = getLeafCertificate(socket);
+        const verificationError = findTlsVerificationError(name, socket, leaf, tlsConfig, isPod);
+        if (verificationError === undefined && leaf !== undefined) {
           const podName = isPod ? findPodNameInCertificate(tlsConfig, socket.getPeerCertificate()) : undefined;
-          onCertificate(fingerprint, podName ?? tlsConfig.expected, getLeafCertificate(socket)?.validToDate);
+          onCertificate(getFingerprint(leaf), podName ?? tlsConfig.expected, leaf.validToDate);
         }
         settle(verificationError);
       });

@@ -119,22 +119,23 @@ export function getLeafCertificate(socket: TLSSocket): X509Certificate | undefin
   return raw && new X509Certificate(raw);
 }
 
-/** Returns the SHA-256 of the peer's leaf certificate, in hexadecimal. */
-export function getLeafFingerprint(socket: TLSSocket): string | undefined {
-  return getLeafCertificate(socket)?.fingerprint256.replaceAll(':', '').toLowerCase();
+/** Returns a certificate's SHA-256, in hexadecimal. */
+export function getFingerprint(certificate: X509Certificate): string {
+  return certificate.fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
 /** Returns the error that forbids using an established connection, or undefined if the peer is verified. */
 export function findTlsVerificationError(
   name: string,
   socket: TLSSocket,
+  leaf: X509Certificate | undefined,
   tlsConfig: PeerTlsConfig,
   isPod = false,
 ): QuorateError | undefined {
   // `authorizationError` is a code string, although Node's types declare an Error.
   if (tlsConfig.checkAuthority && !socket.authorized)
-    return createTlsError(name, String(socket.authorizationError), getLeafCertificate(socket), isPod);
-  if (tlsConfig.pin === undefined || getLeafFingerprint(socket) === tlsConfig.pin) return undefined;
+    return createTlsError(name, String(socket.authorizationError), leaf, isPod);
+  if (tlsConfig.pin === undefined || (leaf !== undefined && getFingerprint(leaf) === tlsConfig.pin)) return undefined;
   return new QuorateError('server-identity', `${name} has a certificate that does not match the pin`, {
     hint: "If the certificate was renewed, confirm the new fingerprint with the server's operator, and pin it. Otherwise suspect a man-in-the-middle.",
   });
