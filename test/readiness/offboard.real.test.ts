@@ -117,6 +117,7 @@ it(
     await site.saveSnapshots();
     expect(await listCommands('administrator')).toEqual([]);
     expect(new Set(await listCommands('custodian'))).toEqual(new Set(['quorate snapshot verify']));
+    expect(getAnswer(await site.report(), 'prod', 'cluster').reason).toContain('has other shares');
     const newest = (await findNewestSnapshot(site.near)) ?? '';
     await succeed(
       site.runWithShares([...rotation.newShares().values()].slice(0, 2), 'snapshot', 'verify', newest, '--open'),
