@@ -386,6 +386,10 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         summary: 'Create, renew and check the TLS certificates of nodes',
         load: () => import('../wallet/commands/node/tls.ts'),
       },
+      recover: {
+        summary: 'Recover all wallets and keyrings of a lost machine',
+        load: () => import('../ceremony/commands/recover-node.ts'),
+      },
     },
   },
   'separation': {
