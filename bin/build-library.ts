@@ -1,5 +1,5 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
 import { isolatedDeclarationSync } from 'rolldown/experimental';
 import { licencesOf } from './licences.ts';
@@ -11,11 +11,18 @@ const common = { cwd: root, platform: 'node', transform: { target: 'node22' } } 
 /** Builds dist/node, which package.json exports as `quorate/node`: an ES module and its declarations. */
 export async function buildLibrary(): Promise<void> {
   await build({ ...common, input: library, output: { file: join(root, 'dist/node/node.js'), format: 'esm' } });
-  const { code, errors } = isolatedDeclarationSync(library, readFileSync(library, 'utf8'));
-  if (errors.length > 0) {
-    throw new Error(`cannot generate the library's declarations: ${errors.map(({ message }) => message).join('; ')}`);
+  for (const name of readdirSync(dirname(library))) {
+    const file = join(dirname(library), name);
+    const { code, errors } = isolatedDeclarationSync(file, readFileSync(file, 'utf8'));
+    if (errors.length > 0) {
+      throw new Error(
+        `cannot generate the declarations of ${name}: ${errors.map(({ message }) => message).join('; ')}`,
+      );
+    }
+    // Every TypeScript version resolves an import of `./keyring.js` to keyring.d.ts.
+    const declarations = code.replaceAll(/(from "\.\/[\w-]+)\.ts"/g, '$1.js"');
+    writeFileSync(join(root, 'dist/node', name.replace(/\.ts$/, '.d.ts')), declarations);
   }
-  writeFileSync(join(root, 'dist/node/node.d.ts'), code);
 }
 
 /**

@@ -1,11 +1,16 @@
 import { closeSync, fstatSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
+import { createKeyring, type Keyring } from './keyring.ts';
+import { NodeError } from './node-error.ts';
 
 /*
  * `quorate/node`, the library for the program of an MPC node. It runs inside that program, so it imports only Node's
  * own modules, and its declarations need no other types.
  */
+
+export type { Keyring, KeyVersion, UsageReport } from './keyring.ts';
+export { NodeError, type NodeErrorCode } from './node-error.ts';
 
 /** The data that `quorate node boot` passes to the program. Printing or serialising it shows no secret. */
 export interface Handover {
@@ -17,11 +22,19 @@ export interface Handover {
   readonly shares: readonly EpochShare[];
   /** Present with `quorate node boot --tls -`. */
   readonly tls: NodeTls | undefined;
+  /** Present with `quorate node boot --keyring`. */
+  readonly keyring?: Keyring | undefined;
   /**
-   * Overwrites the bytes of every share; reading `share` or `tls.node` throws afterwards. JavaScript cannot overwrite
+   * Overwrites every share and the keyring; using them or `tls.node` throws afterwards. JavaScript cannot overwrite
    * strings, so the parsed JSON text stays in the heap until the garbage collector reuses its memory.
    */
   readonly wipe: () => void;
+}
+
+/** The keyring that `quorate node boot` passes to the program. Its `wipe` also covers `tls.node`. */
+export interface KeyringHandover extends Keyring {
+  /** Present with `quorate node boot --tls -`. */
+  readonly tls: NodeTls | undefined;
 }
 
 /** This node's share of one epoch, with the epoch's public data. */
@@ -34,6 +47,8 @@ export interface EpochShare {
   readonly indexes: Readonly<Record<string, bigint>>;
   /** Hexadecimal values; the first is the wallet's public key. */
   readonly commitment: readonly string[];
+  /** The BIP 32 chain code in 64 hexadecimal digits, if the wallet has one. */
+  readonly chainCode?: string | undefined;
   /** The identifier of the protocol run that generated the shares, if the program stated one. */
   readonly run: string | undefined;
   /** The 32-byte message of the epoch's test signature, for `quorate shares confirm`. */
@@ -61,28 +76,8 @@ export interface NewShare {
   /** At most 4 MiB. The caller wipes it. */
   readonly share: Uint8Array;
   readonly epoch?: number;
-}
-
-export type NodeErrorCode =
-  | 'handover-missing'
-  | 'handover-outdated'
-  | 'handover-invalid'
-  | 'handover-wiped'
-  | 'share-invalid'
-  | 'output-terminal'
-  | 'output-failed';
-
-/** The error of every function here. It never quotes the input, and has no `cause` that could. */
-export class NodeError extends Error {
-  override readonly name: string = 'NodeError';
-  readonly code: NodeErrorCode;
-  readonly hint: string;
-
-  constructor(code: NodeErrorCode, message: string, hint: string) {
-    super(message);
-    this.code = code;
-    this.hint = hint;
-  }
+  /** The BIP 32 chain code in 64 hexadecimal digits, the same on all nodes. Later epochs inherit it. */
+  readonly chainCode?: string | undefined;
 }
 
 const DESCRIPTOR_VARIABLE = 'QUORATE_SHARES_FD';
@@ -102,11 +97,28 @@ const PUT_HINT = 'Pipe the program into `quorate shares put WALLET --from-json`.
  * @throws NodeError `handover-missing`, `handover-outdated`, `handover-invalid`.
  */
 export function readHandover(file?: string): Handover {
-  const bytes = file === undefined ? readDescriptor() : readFile(file);
+  return parseHandover(readDocument(file));
+}
+
+/**
+ * Reads the keyring of `quorate node boot KEYRING --exec` from descriptor 3, and closes the descriptor. A program that
+ * also needs a wallet's shares calls `readHandover` instead.
+ * @param file the file that `quorate node boot --output` wrote, to read instead. It is not deleted.
+ * @throws NodeError `handover-missing`, `handover-invalid`, `keyring-missing`.
+ */
+export function readKeyring(file?: string): KeyringHandover {
+  const document = readDocument(file);
+  const secrets = new SecretStore();
   try {
-    return parseHandover(parseJson(bytes));
-  } finally {
-    bytes.fill(0);
+    const keyring = parseKeyring(document, secrets);
+    if (keyring === undefined) {
+      const hint = 'Start the program with `quorate node boot KEYRING --exec -- PROGRAM`, or add `--keyring KEYRING`.';
+      throw new NodeError('keyring-missing', 'quorate node boot passed no keyring to the program', hint);
+    }
+    return { ...keyring, tls: parseTls(document, secrets), wipe: secrets.wipe };
+  } catch (error) {
+    secrets.wipe();
+    throw error;
   }
 }
 
@@ -115,7 +127,7 @@ export function readHandover(file?: string): Handover {
  * program must print nothing else there.
  * @throws NodeError `share-invalid`, `output-terminal`, `output-failed`.
  */
-export function writeShare({ scheme, index, commitment, run, share, epoch }: NewShare): void {
+export function writeShare({ scheme, index, commitment, run, share, epoch, chainCode }: NewShare): void {
   const exactIndex = toIndex(index);
   if (!isText(scheme)) throw invalidShare('scheme', 'a name');
   if (exactIndex === undefined) throw invalidShare('index', 'a safe integer or a bigint from 0 to 2^256 - 1');
@@ -124,6 +136,7 @@ export function writeShare({ scheme, index, commitment, run, share, epoch }: New
   }
   if (!isText(run) || !/^[\w.:-]{1,128}$/.test(run)) throw invalidShare('run', '1 to 128 letters, digits and ._:-');
   if (epoch !== undefined && !isPositiveInteger(epoch)) throw invalidShare('epoch', 'a positive integer');
+  if (chainCode !== undefined && !isHex32(chainCode)) throw invalidShare('chainCode', '64 hexadecimal digits');
   if (!(share instanceof Uint8Array) || share.length === 0 || share.length > MAX_SHARE_BYTES) {
     throw invalidShare('share', 'a Uint8Array of 1 byte to 4 MiB');
   }
@@ -135,12 +148,24 @@ export function writeShare({ scheme, index, commitment, run, share, epoch }: New
     epoch,
     index: exactIndex <= MAX_NUMERIC_INDEX ? Number(exactIndex) : exactIndex.toString(),
     commitment,
+    chainCode,
     run,
     share: Buffer.from(share.buffer, share.byteOffset, share.length).toString('base64'),
   };
   const bytes = new TextEncoder().encode(`${JSON.stringify(document)}\n`);
   try {
     writeOutput(bytes);
+  } finally {
+    bytes.fill(0);
+  }
+}
+
+function readDocument(file: string | undefined): JsonObject {
+  const bytes = file === undefined ? readDescriptor() : readFile(file);
+  try {
+    const document = parseJson(bytes);
+    if (!isObject(document)) throw invalidHandover('it is not a JSON object');
+    return document;
   } finally {
     bytes.fill(0);
   }
@@ -226,8 +251,7 @@ function parseJson(bytes: Uint8Array): unknown {
 }
 
 /** Ignores unknown keys, which later versions of quorate may add. */
-function parseHandover(document: unknown): Handover {
-  if (!isObject(document)) throw invalidHandover('it is not a JSON object');
+function parseHandover(document: JsonObject): Handover {
   const wallet = requireField(document, 'wallet', isText);
   const node = requireField(document, 'node', isText);
   const entries = requireField(document, 'shares', isObjectList);
@@ -235,9 +259,13 @@ function parseHandover(document: unknown): Handover {
   try {
     const shares = entries.map((entry) => parseShare(entry, secrets));
     const [current] = shares;
+    if (current === undefined && document['keyring'] !== undefined) {
+      const message = 'quorate node boot passed a keyring to the program, but no key share';
+      throw new NodeError('handover-invalid', message, 'Call readKeyring() instead of readHandover().');
+    }
     if (current === undefined) throw invalidHandover('it contains no share');
-    const tls = document['tls'] === undefined ? undefined : parseTls(requireField(document, 'tls', isObject), secrets);
-    return { wallet, node, current, shares, tls, wipe: secrets.wipe };
+    const tls = parseTls(document, secrets);
+    return { wallet, node, current, shares, tls, keyring: parseKeyring(document, secrets), wipe: secrets.wipe };
   } catch (error) {
     secrets.wipe();
     throw error;
@@ -256,7 +284,7 @@ function parseShare(entry: JsonObject, secrets: SecretStore): EpochShare {
   const indexes = Object.entries(requireField(entry, 'indexes', isObject)).map(
     ([name, value]) => [name, requireIndex(value, 'indexes')] as const,
   );
-  const challenge = requireField(entry, 'challenge', isChallenge);
+  const challenge = requireField(entry, 'challenge', isHex32);
   const fields = {
     epoch,
     scheme: requireField(entry, 'scheme', isText),
@@ -264,7 +292,8 @@ function parseShare(entry: JsonObject, secrets: SecretStore): EpochShare {
     index,
     indexes: Object.fromEntries(indexes),
     commitment: requireField(entry, 'commitment', isHexList),
-    run: entry['run'] === undefined ? undefined : requireField(entry, 'run', isText),
+    chainCode: readOptionalField(entry, 'chainCode', isHex32),
+    run: readOptionalField(entry, 'run', isText),
     challenge: Uint8Array.from(Buffer.from(challenge, 'hex')),
   };
   // JSON.stringify throws on a bigint.
@@ -274,19 +303,47 @@ function parseShare(entry: JsonObject, secrets: SecretStore): EpochShare {
     indexes: Object.fromEntries(indexes.map(([name, value]) => [name, value.toString()])),
     challenge,
   };
-  return secrets.attach(fields, 'share', decodeBase64(encoded), printable);
+  return secrets.attach(fields, 'share', decodeBase64(encoded, 'share'), printable);
 }
 
-function parseTls(tls: JsonObject, secrets: SecretStore): NodeTls {
+function parseKeyring(document: JsonObject, secrets: SecretStore): Keyring | undefined {
+  const entry = readOptionalField(document, 'keyring', isObject);
+  if (entry === undefined) return undefined;
+  const keys = [];
+  try {
+    for (const key of requireField(entry, 'keys', isObjectList)) {
+      keys.push({
+        version: requireField(key, 'version', isPositiveInteger),
+        imported: requireField(key, 'imported', isBoolean),
+        key: decodeBase64(requireField(key, 'key', isText), 'key'),
+      });
+    }
+    secrets.keyring = createKeyring({
+      name: requireField(entry, 'name', isText),
+      node: requireField(document, 'node', isText),
+      epoch: requireField(entry, 'epoch', isPositiveInteger),
+      challenge: requireField(entry, 'challenge', isHex32),
+      current: readOptionalField(entry, 'current', isPositiveInteger),
+      keys,
+    });
+    return secrets.keyring;
+  } finally {
+    for (const { key } of keys) key.fill(0);
+  }
+}
+
+function parseTls(document: JsonObject, secrets: SecretStore): NodeTls | undefined {
+  const tls = readOptionalField(document, 'tls', isObject);
+  if (tls === undefined) return undefined;
   const { node, peers } = tls;
   if (!isText(node) || typeof peers !== 'string') throw invalidField('tls');
   return secrets.attach({ peers }, 'node', node, { peers });
 }
 
 /** Decodes into dedicated memory: `Buffer.from` would put a small share into the pool that other buffers expose. */
-function decodeBase64(text: string): Uint8Array {
+function decodeBase64(text: string, field: string): Uint8Array {
   // Node's decoder skips invalid characters silently.
-  if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(text)) throw invalidField('share');
+  if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(text)) throw invalidField(field);
   const bytes = new Uint8Array(Buffer.byteLength(text, 'base64'));
   Buffer.from(bytes.buffer).write(text, 'base64');
   return bytes;
@@ -295,8 +352,10 @@ function decodeBase64(text: string): Uint8Array {
 /** The secrets of one handover, reachable only through getters, so that loggers and object copies miss them. */
 class SecretStore {
   readonly #values = new Map<object, Uint8Array | string>();
+  keyring: Keyring | undefined;
 
   readonly wipe = (): void => {
+    this.keyring?.wipe();
     for (const value of this.#values.values()) if (typeof value !== 'string') value.fill(0);
     this.#values.clear();
   };
@@ -331,11 +390,12 @@ type JsonObject = Readonly<Record<string, unknown>>;
 const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 const isObjectList = (value: unknown): value is JsonObject[] => Array.isArray(value) && value.every(isObject);
+const isBoolean = (value: unknown): value is boolean => typeof value === 'boolean';
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
 const isPositiveInteger = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) > 0;
 const isHex = (value: unknown): value is string => isText(value) && value.length % 2 === 0 && !/[^\da-f]/i.test(value);
 const isHexList = (value: unknown): value is readonly string[] => Array.isArray(value) && value.every(isHex);
-const isChallenge = (value: unknown): value is string => isHex(value) && value.length === 64;
+const isHex32 = (value: unknown): value is string => isHex(value) && value.length === 64;
 
 function toIndex(value: unknown): bigint | undefined {
   const isDecimal = typeof value === 'string' && /^\d{1,78}$/.test(value);
@@ -354,6 +414,10 @@ function requireField<T>(object: JsonObject, key: string, isValid: (value: unkno
   const value = object[key];
   if (!isValid(value)) throw invalidField(key);
   return value;
+}
+
+function readOptionalField<T>(object: JsonObject, key: string, isValid: (value: unknown) => value is T): T | undefined {
+  return object[key] === undefined ? undefined : requireField(object, key, isValid);
 }
 
 function invalidField(key: string): NodeError {
