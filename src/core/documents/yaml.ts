@@ -41,8 +41,7 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   schema: S,
   options: { readonly file: string },
 ): v.InferOutput<S> {
-  // The library does not recognise classic Mac line endings (CR).
-  const text = source.includes('\n') ? source : source.replaceAll('\r', '\n');
+  const text = convertClassicMacLineEndings(source);
   const issues: DocumentIssue[] = [];
   const report = (message: string, place?: SourcePosition): void => {
     issues.push(place === undefined ? { message } : { message, line: place.line, column: place.column });
@@ -87,6 +86,11 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   for (const issue of validation.issues)
     report(describeSchemaIssue(issue), place(findIssueNode(document.contents, issue)) ?? { line: 1, column: 1 });
   throw createDocumentError(options.file, explainLookalikeCharacterErrors(text, issues));
+}
+
+/** Converts a text whose lines all end with CR, which the YAML library does not recognise, to LF. */
+export function convertClassicMacLineEndings(text: string): string {
+  return text.includes('\n') ? text : text.replaceAll('\r', '\n');
 }
 
 /**
