@@ -26,24 +26,27 @@ export async function buildLibrary(): Promise<void> {
 }
 
 /**
- * Bundles the example node into dist/examples. An installed package cannot run the source: it lacks @noble/curves, and
+ * Bundles the example nodes into dist/examples. An installed package cannot run the source: it lacks @noble/curves, and
  * Node does not strip types under node_modules.
  * @returns the bundled modules, for the SBOM.
  */
 export async function buildExample(): Promise<readonly string[]> {
-  const { output } = await build({
-    ...common,
-    input: 'examples/frost-node.ts',
-    resolve: { alias: { 'quorate/node': library } },
-    output: {
-      file: join(root, 'dist/examples/frost-node.cjs'),
-      format: 'cjs',
-      strict: true,
-      comments: { legal: true, annotation: false, jsdoc: false },
-    },
-  });
-  const modules = output[0].moduleIds;
-  const licences = licencesOf(modules, 'frost-node.cjs contains these packages.');
+  const modules = new Set<string>();
+  for (const name of ['frost-node', 'platform-node']) {
+    const { output } = await build({
+      ...common,
+      input: `examples/${name}.ts`,
+      resolve: { alias: { 'quorate/node': library } },
+      output: {
+        file: join(root, `dist/examples/${name}.cjs`),
+        format: 'cjs',
+        strict: true,
+        comments: { legal: true, annotation: false, jsdoc: false },
+      },
+    });
+    for (const id of output[0].moduleIds) modules.add(id);
+  }
+  const licences = licencesOf([...modules], 'frost-node.cjs and platform-node.cjs contain these packages.');
   writeFileSync(join(root, 'dist/examples/THIRD-PARTY-LICENSES.txt'), licences);
-  return modules;
+  return [...modules];
 }

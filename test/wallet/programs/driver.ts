@@ -42,6 +42,22 @@ export function refreshArgv(library: Library, options: RunOptions): string[] {
   return [process.execPath, PROGRAMS[library], 'refresh', ...runArguments(options)];
 }
 
+export interface ReshareOptions extends RunOptions {
+  readonly dealers: readonly string[];
+  readonly nodes: readonly string[];
+  readonly threshold: number;
+  /** For a node without a share, which runs without `node boot`. */
+  readonly joining?: { readonly node: string; readonly publicKey: string };
+}
+
+/** Only the FROST node reshares. */
+export function reshareArgv(options: ReshareOptions): string[] {
+  const { dealers, nodes, threshold, joining } = options;
+  const parameters = ['--dealers', dealers.join(','), '--nodes', nodes.join(','), '--threshold', String(threshold)];
+  const identity = joining === undefined ? [] : ['--node', joining.node, '--public-key', joining.publicKey];
+  return [process.execPath, PROGRAMS.frost, 'reshare', ...parameters, ...identity, ...runArguments(options)];
+}
+
 /** @param message hexadecimal (see `encodeMessage`), or `challenge`. */
 export function signArgv(
   library: Library,

@@ -12,6 +12,8 @@ import {
   type Library,
   publicKeyArgv,
   refreshArgv,
+  reshareArgv,
+  type ReshareOptions,
   SCHEMES,
   signArgv,
   TESTED_LIBRARIES,
@@ -192,5 +194,78 @@ describe('FROST shares', () => {
     }
     const signature = await sign('frost', encodeMessage('frost', TEXT), refreshed);
     expect(verifySignature('frost', generated['north']!.commitment[0]!, TEXT, signature)).toBe(true);
+  });
+});
+
+describe('FROST resharing', () => {
+  type Change = Pick<ReshareOptions, 'dealers' | 'nodes' | 'threshold'>;
+  const GROW: Change = { dealers: ['north', 'south'], nodes: ['north', 'south', 'west'], threshold: 2 };
+  let first: Epoch;
+  let publicKey: string;
+
+  beforeAll(async () => {
+    first = await keygen('frost', ['north', 'south'], 2);
+    publicKey = first['north']!.commitment[0]!;
+  });
+
+  /** Returns the results of the new nodes, followed by those of the leaving dealers. */
+  async function runReshare(previous: Epoch, change: Change, expectedKey = publicKey): Promise<ProgramResult[]> {
+    const options = { ...change, mailbox: createMailbox() };
+    const results = await Promise.all(
+      [...new Set([...change.nodes, ...change.dealers])].map((node) =>
+        previous[node] === undefined
+          ? runProgram(reshareArgv({ ...options, joining: { node, publicKey: expectedKey } }))
+          : runProgram(reshareArgv(options), toHandover(node, previous[node])),
+      ),
+    );
+    expect(listMessages(options.mailbox)).toEqual([]);
+    return results;
+  }
+
+  async function expectRefusal(run: Promise<ProgramResult[]>, error: string): Promise<void> {
+    const results = await run;
+    expect(results).toMatchObject(results.map(() => ({ status: 1, stdout: '' })));
+    expect(results.map(({ stderr }) => stderr).join('')).toContain(error);
+  }
+
+  it('keeps the public key while nodes join and leave, and the threshold rises and falls', async () => {
+    let epoch = first;
+    for (const change of [
+      GROW,
+      // South stays without dealing.
+      { dealers: ['west', 'north'], nodes: ['west', 'south', 'north'], threshold: 3 },
+      { dealers: ['north', 'south', 'west'], nodes: ['east', 'centre'], threshold: 2 },
+    ]) {
+      const { nodes, threshold } = change;
+      const results = await runReshare(epoch, change);
+      const leaving = results.splice(nodes.length);
+      expect(leaving).toEqual(leaving.map(() => ({ status: 0, stdout: '', stderr: '' })));
+      epoch = commitEpoch(2, threshold, nodes, results);
+      for (const entry of Object.values(epoch)) {
+        expect(await verifyShareCommitment(entry, Buffer.from(entry.share, 'base64'))).toBe('checked');
+      }
+      const signature = await sign('frost', encodeMessage('frost', TEXT), epoch, nodes.slice(-threshold));
+      expect(verifySignature('frost', publicKey, TEXT, signature)).toBe(true);
+    }
+  });
+
+  it('names a dealer whose share is wrong', async () => {
+    const south = { ...first['south']!, share: first['north']!.share };
+    await expectRefusal(runReshare({ ...first, south }, GROW), 'south dealt an invalid part');
+  });
+
+  it('refuses dealers of two epochs', async () => {
+    const { south } = await refresh('frost', first);
+    await expectRefusal(runReshare({ ...first, south: south! }, GROW), 'dealt an invalid part');
+  });
+
+  it('gives a joining node no share of another key', async () => {
+    await expectRefusal(runReshare(first, GROW, first['north']!.commitment[1]), 'disagree on: publicKey');
+  });
+
+  it('refuses too few dealers, and a dealer without a share', async () => {
+    const argv = reshareArgv({ ...GROW, dealers: ['north'], mailbox: createMailbox() });
+    await expectRefusal(runNodes(argv, first), '--dealers must name at least 2 nodes');
+    await expectRefusal(runReshare({ north: first['north']! }, GROW), 'a dealer needs its share');
   });
 });
