@@ -92,7 +92,10 @@ async function runCommand(protocol: Protocol): Promise<void> {
     const { wallet, node } = handover;
     const { scheme, epoch, run, threshold, indexes, commitment, challenge } = handover.current;
     if (scheme !== protocol.scheme) throw new Error(`the wallet's scheme is ${scheme}, not ${protocol.scheme}`);
-    if (command === 'reshare') return await runReshare(protocol, values, handover);
+    if (command === 'reshare') {
+      await runReshare(protocol, values, handover);
+      return;
+    }
     if (command === 'public-key') {
       console.log(commitment[0]);
       return;

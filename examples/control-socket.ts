@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { describeError } from './command-line.ts';
 
@@ -25,6 +26,7 @@ export async function serveRequests(
       )
       .then((reply) => socket.end(JSON.stringify(reply)));
   });
+  await removeStaleSocket(path);
   process.umask(0o077);
   await once(server.listen({ path, signal: stop }), 'close');
 }
@@ -35,6 +37,14 @@ export async function sendRequest(path: string, args: readonly string[]): Promis
   const reply = JSON.parse(text) as Reply;
   if ('error' in reply) throw new Error(reply.error);
   return reply.output;
+}
+
+/** A node that crashed leaves its socket behind, which would prevent a restart. */
+async function removeStaleSocket(path: string): Promise<void> {
+  if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() !== true) return;
+  await sendRequest(path, []).catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') rmSync(path);
+  });
 }
 
 /** Reads until the peer has finished writing, and leaves the socket open for a reply. */

@@ -20,6 +20,7 @@ const USAGE = `usage, each with --socket FILE:
   create KEY_ID --mailbox FOLDER --nodes NAME,NAME... --threshold NUMBER
   sign KEY_ID MESSAGE_HEX --mailbox FOLDER [--signers NAME,NAME...]
   public-key KEY_ID
+  status                     print the keyring's current version
   reseal                     seal all records with the keyring's current version
   usage                      print the report for "quorate keyring destroy"
   samples                    print records for "quorate shares restore --trial"
@@ -58,6 +59,7 @@ async function serve(socket: string, database: string): Promise<void> {
     await serveRequests(socket, stopping.signal, async (args) => {
       const { positionals, values } = parseArgs({ args, allowPositionals: true, options: OPTIONS });
       const [command, keyId, message] = positionals;
+      if (command === 'status') return `sealing with version ${keyring.current ?? 'none'}`;
       if (command === 'reseal') return `resealed ${await keys.reseal()} records`;
       if (command === 'usage') return JSON.stringify(keys.createUsageReport());
       if (command === 'samples') return keys.createSamples();

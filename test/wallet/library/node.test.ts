@@ -78,6 +78,10 @@ describe('readHandover', () => {
     expect(handover).toMatchObject({ current: { index: 0n, commitment: [] }, tls: undefined });
   });
 
+  it('returns the chain code', () => {
+    expect(read(withEntry({ chainCode: 'c0'.repeat(32) })).current.chainCode).toBe('c0'.repeat(32));
+  });
+
   it.each([1, 2, 3, 4 * 1024 * 1024])('decodes a share of %i bytes into dedicated memory', (size) => {
     const share = randomBytes(size);
     const { current } = read(withEntry({ share: share.toString('base64') }));
@@ -130,6 +134,7 @@ describe('readHandover', () => {
     ['too large an index', withEntry({ index: (LARGEST_INDEX + 1n).toString() })],
     ["a peer's invalid index", withEntry({ indexes: { canary: 'canary' } })],
     ['an invalid commitment', withEntry({ commitment: ['canary'] })],
+    ['a short chain code', withEntry({ chainCode: '00' })],
     ['a short challenge', withEntry({ challenge: '00' })],
     ['incomplete TLS data', { ...DOCUMENT, tls: { node: 'canary' } }],
   ])('rejects %s without quoting it', (_name, document) => {
@@ -177,13 +182,13 @@ describe('writeShare', () => {
   const LARGEST_SHARE = 'share: new Uint8Array(4 * 1024 * 1024).fill(7)';
 
   it('writes the document, with a large index as a decimal string', async () => {
-    const script = ['index: 65535n', 'index: 65536, epoch: 3']
+    const script = ['index: 65535n', "index: 65536, epoch: 3, chainCode: 'c0'.repeat(32)"]
       .map((changes) => writeScript(`${changes}, share: Buffer.from('-abc-').subarray(1, 4)`))
       .join('');
     const { stdout } = await runProgram(scriptArgv(script));
     expect(stdout.split('\n', 2).map((line): unknown => JSON.parse(line))).toEqual([
       { ...FIELDS, index: 65535, share: 'YWJj' },
-      { ...FIELDS, index: '65536', epoch: 3, share: 'YWJj' },
+      { ...FIELDS, index: '65536', epoch: 3, chainCode: 'c0'.repeat(32), share: 'YWJj' },
     ]);
   });
 
@@ -218,6 +223,7 @@ describe('writeShare', () => {
     ['run', 'canary run'],
     ['run', undefined],
     ['epoch', 0],
+    ['chainCode', 'c0'.repeat(31)],
     ['share', 'canary'],
     ['share', new Uint8Array()],
     ['share', new Uint8Array(4 * 1024 * 1024 + 1)],

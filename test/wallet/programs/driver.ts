@@ -12,6 +12,8 @@ export const TESTED_LIBRARIES: readonly Library[] = process.env['QUORATE_TEST_DK
 
 export const SCHEMES: Readonly<Record<Library, string>> = { frost: 'feldman-ed25519', dkls: 'dkls23' };
 
+export const PLATFORM_NODE = join(import.meta.dirname, '../../../dist/examples/platform-node.cjs');
+
 const PROGRAMS: Readonly<Record<Library, string>> = {
   frost: join(import.meta.dirname, '../../../dist/examples/frost-node.cjs'),
   dkls: join(import.meta.dirname, 'dkls-node.ts'),
