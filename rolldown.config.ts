@@ -58,6 +58,19 @@ const withoutDeadWeight: Plugin = {
   },
 };
 
+/** For commander's default imports, the bundler would copy every property of Node's modules at each start. */
+const uncopiedBuiltins: Plugin = {
+  name: 'uncopied-builtins',
+  resolveId: {
+    filter: { id: /^node:(?:fs|path|process)$/ },
+    handler: (id, importer) => (importer?.includes('/node_modules/commander/') === true ? `\0builtin ${id}` : null),
+  },
+  load: {
+    filter: { id: /^\0builtin / },
+    handler: (id) => `export default process.getBuiltinModule('${id.replace('\0builtin ', '')}');`,
+  },
+};
+
 const separateOpenpgp: Plugin = {
   name: 'separate-openpgp',
   resolveId: { filter: { id: /^openpgp$/ }, handler: () => ({ id: '../openpgp/openpgp.cjs', external: true }) },
@@ -105,7 +118,7 @@ function defineChunk(name: string, ...files: string[]): { name: string; test: (i
  */
 const loadedTogether = [
   // Every start.
-  defineChunk('error-codes', 'src/core/package-info.ts', 'src/core/errors.ts'),
+  defineChunk('error-codes', 'src/core/package-info.ts', 'src/core/errors.ts', 'src/core/platform/memory.ts'),
   // Every command.
   defineChunk(
     'command',
@@ -121,7 +134,14 @@ const loadedTogether = [
   ),
   // Commands that call a server, and commands that log in.
   defineChunk('client', 'src/cli/connect-cluster.ts', 'src/vault/kv/check-and-set.ts'),
-  defineChunk('login', 'src/cli/log-in.ts', 'src/vault/auth/login.ts', 'src/vault/auth/approle.ts'),
+  defineChunk(
+    'login',
+    'src/cli/log-in.ts',
+    'src/vault/auth/login.ts',
+    'src/vault/auth/approle.ts',
+    'src/vault/auth/login-at-active-node.ts',
+    'src/core/programs/program-environment.ts',
+  ),
   // Commands that validate input with a schema, and commands that read quorate.yaml.
   defineChunk('schema', 'src/config/auth-methods.ts'),
   defineChunk('config', 'src/config/config.ts'),
@@ -149,7 +169,7 @@ export default defineConfig({
   resolve: { alias: { yaml: yamlModules } },
   external: ['pkcs11js'],
   transform: { target: 'node22', define: { QUORATE_VERSION: JSON.stringify(version) } },
-  plugins: [withoutDeadWeight, separateOpenpgp, finish],
+  plugins: [withoutDeadWeight, uncopiedBuiltins, separateOpenpgp, finish],
   output: {
     dir: dist,
     format: 'cjs',
@@ -161,6 +181,8 @@ export default defineConfig({
     codeSplitting: { groups: loadedTogether },
     // Readable for who audits it, and without the comments, which would be read at every start.
     minify: false,
+    // One other character makes V8 decode a whole chunk, and keep it in two bytes per character.
+    charset: 'ascii',
     comments: { legal: true, annotation: false, jsdoc: false },
   },
 });

@@ -78,13 +78,11 @@ export function formatRelativePath(cwd: string, path: string): string {
   return relativePath === '' || relativePath.startsWith('..') ? path : relativePath;
 }
 
-/** East Asian characters, which terminals display at double width. */
-const WIDE = /[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\uff01-\uff60]/gu;
-
-/** Returns the width in terminal columns. Combining marks have no width. */
+/** Returns the width in terminal columns. Combining marks have no width, and East Asian characters are double. */
 export function displayWidth(cell: string): number {
   const letters = stripVTControlCharacters(cell)
     .normalize('NFC')
     .replaceAll(/[\p{M}\p{Cf}]/gu, '');
-  return [...letters].length + (letters.match(WIDE)?.length ?? 0);
+  const wide = /[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\uff01-\uff60]/gu;
+  return [...letters].length + (letters.match(wide)?.length ?? 0);
 }

@@ -77,28 +77,28 @@ function createLiteralPathMeasure(folder: string): VisibleCharacterCounter {
 
 /** A part of a name or word: lowercase letters after at most one capital, an abbreviation, or a short number. */
 const PART = String.raw`(?:\p{Lu}?[\p{Ll}\p{Lo}\p{M}]*|\p{Lu}{1,4}|\d{1,3})`;
-/** Random text has longer parts, or no separators between them. A longer number could be a PIN. */
-const WORD = new RegExp(String.raw`^\p{P}*${PART}(?:[-./_:'’]${PART})*\p{P}*$`, 'u');
-const DATE = /^\d{1,4}(?:[-:./]\d{0,4})+[\p{P}TZ]*$/u;
 const MAX_WORD_PART_LENGTH = 24;
 
 /** Returns the length up to the first word that could be part of a secret. */
 function measurePlainWords(text: string): number {
+  // Random text has longer parts, or no separators between them. A longer number could be a PIN.
+  const plainWord = new RegExp(String.raw`^\p{P}*${PART}(?:[-./_:'\u2019]${PART})*\p{P}*$`, 'u');
+  const date = /^\d{1,4}(?:[-:./]\d{0,4})+[\p{P}TZ]*$/u;
   for (const { 0: word, index } of text.matchAll(/\S+/g)) {
     const isShort = word.split(/[-./_:'’]/).every((part) => part.length <= MAX_WORD_PART_LENGTH);
-    if (!(isShort && WORD.test(word)) && !DATE.test(word)) return index;
+    if (!(isShort && plainWord.test(word)) && !date.test(word)) return index;
   }
   return text.length;
 }
 
 const MIN_PASSWORD_LENGTH = 8;
-const EMBEDDED_WORDS = /\p{Lu}?\p{Ll}{3,}/gu;
 
 /** Reports whether `text` is one word of randomly mixed letters and digits, as password managers generate. */
 export function looksLikePassword(text: string): boolean {
   if (text.length < MIN_PASSWORD_LENGTH || /[\s/]/.test(text)) return false;
   if (![/\p{Lu}/u, /\p{Ll}/u, /\d/].every((one) => one.test(text))) return false;
-  return text.replaceAll(EMBEDDED_WORDS, '').length * 2 >= text.length;
+  const embeddedWords = /\p{Lu}?\p{Ll}{3,}/gu;
+  return text.replaceAll(embeddedWords, '').length * 2 >= text.length;
 }
 
 /** Recognises answers given at hidden prompts without storing them. */

@@ -1,8 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 
-const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
-
 /**
  * Reads typed fields from a parsed response. Hand-written rather than a schema, because every command that contacts a
  * server loads it, and the schema library would double the load time.
@@ -35,7 +33,7 @@ export class ResponseFieldReader {
    */
 
   /** Reads a short string that is safe to print and record. */
-  label(key: string, pattern = LABEL): string | undefined {
+  label(key: string, pattern = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u): string | undefined {
     const value = this.#record[key];
     return isText(value) && pattern.test(value) && !mayContainSecret(value) ? value : undefined;
   }
