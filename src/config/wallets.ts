@@ -83,10 +83,39 @@ const signingKey = v.pipe(
   ),
 );
 
+const threshold = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255));
+const formerSigningKey = v.strictObject({
+  'key': signingKey,
+  'last-epoch': v.pipe(v.number(), v.integer(), v.minValue(0)),
+});
+
+const nodeSet = v.pipe(
+  v.strictObject({
+    'first-epoch': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(2 ** 32 - 1)),
+    threshold,
+    'nodes': v.pipe(v.array(walletIdentifierSchema), v.minLength(2)),
+  }),
+  v.check(({ nodes }) => new Set(nodes).size === nodes.length, 'a node is listed twice'),
+  v.check((set) => set.threshold <= set.nodes.length, 'the threshold is larger than the number of nodes'),
+);
+
+const nodeSets = v.pipe(
+  v.array(nodeSet),
+  v.check(
+    (sets) =>
+      sets[0]?.['first-epoch'] === 1 &&
+      sets.every((set, index) => set['first-epoch'] > (sets[index - 1]?.['first-epoch'] ?? 0)),
+    'first-epoch must be 1 in the first set, and increase from set to set',
+  ),
+);
+
 /** Returns the schema of a wallet. `auth` is the schema of a node's auth settings. */
 export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
-  return v.strictObject({
-    'threshold': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
+  const entries = v.strictObject({
+    /** With `keyring`, each node stores the keys that encrypt its own database of shares. */
+    'kind': v.optional(v.literal('keyring')),
+    /** During a resharing, the lowest threshold of the shares that nodes may hold. */
+    threshold,
     'nodes': v.pipe(
       v.record(
         walletIdentifierSchema,
@@ -97,12 +126,7 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
           /** The node's public signing key, as printed by `quorate shares enroll`. */
           'signing-key': signingKey,
           /** Replaced signing keys. Each remains valid for epochs up to its `last-epoch`. */
-          'former-signing-keys': v.optional(
-            v.array(
-              v.strictObject({ 'key': signingKey, 'last-epoch': v.pipe(v.number(), v.integer(), v.minValue(0)) }),
-            ),
-            [],
-          ),
+          'former-signing-keys': v.optional(v.array(formerSigningKey), []),
           /** Region of the node, and of its cluster if that has none. Default: the cluster's region, or its name. */
           'region': v.optional(regionNameSchema),
           'backup': v.optional(walletBackupSchema),
@@ -125,6 +149,10 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
       ),
       v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet needs at least two MPC nodes'),
     ),
+    /** The nodes and threshold of each range of epochs. Written by `quorate shares reshare`. */
+    'node-sets': v.optional(nodeSets),
+    /** The signing keys of nodes that have left, which verify their statements and the earlier backups. */
+    'removed-nodes': v.optional(v.array(v.strictObject({ node: walletIdentifierSchema, ...formerSigningKey.entries }))),
     /** A program that verifies the public commitments of schemes that quorate does not support. */
     'verifier': v.optional(verifier),
     /** The key that owns the funds. An epoch with another key is refused. */
@@ -140,6 +168,37 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
     /** Allows two nodes to share a cluster, whose root token can read both KV stores. Every report mentions this. */
     'accept-shared-root': v.optional(v.boolean(), false),
   });
+  type Entries = v.InferOutput<typeof entries>;
+  const check = (requirement: (wallet: Entries) => boolean, message: string) => v.check(requirement, message);
+  return v.pipe(
+    entries,
+    check(
+      ({ kind, nodes }) =>
+        kind === undefined || Object.values(nodes).every(({ backup }) => (backup?.copies.length ?? 0) > 0),
+      'every node of a keyring needs a backup with copies: no key is used before its backup is read back',
+    ),
+    check(
+      (one) =>
+        one.kind === undefined ||
+        (one['node-sets'] ?? one['removed-nodes'] ?? one.verifier ?? one['public-key'] ?? one.backup) === undefined,
+      'a keyring has no node-sets, removed-nodes, verifier, public-key or "backup: none"',
+    ),
+    check(
+      ({ nodes, 'node-sets': sets }) => sets?.at(-1)?.nodes.every((node) => Object.hasOwn(nodes, node)) ?? true,
+      'the last of node-sets names a node that is not under nodes',
+    ),
+    check(
+      ({ nodes, 'node-sets': sets = [], 'removed-nodes': removed = [] }) =>
+        sets
+          .flatMap((set) => set.nodes)
+          .every((name) => Object.hasOwn(nodes, name) || removed.some(({ node }) => node === name)),
+      'a node of node-sets is missing from nodes: restore its entry, and remove it with quorate shares reshare --finish',
+    ),
+    check(
+      (one) => one.threshold <= (one['node-sets']?.at(-1)?.threshold ?? Infinity),
+      'threshold is above that of the last of node-sets: change it with quorate shares reshare',
+    ),
+  );
 }
 
 /**

@@ -126,6 +126,8 @@ export const ERROR_CODES = {
   'epoch-uncommitted': EXIT.unverified,
   'epoch-conflict': EXIT.unverified,
   'state-missing': EXIT.unverified,
+  'wallet-retired': EXIT.unverified,
+  'key-in-use': EXIT.unverified,
   'backup-missing': EXIT.unverified,
   'backup-invalid': EXIT.unverified,
   'separation-broken': EXIT.unverified,

@@ -8,7 +8,7 @@ export interface MpcNodeDeployment {
   readonly threshold: number;
   /** Every node's pinned signing key, by name. */
   readonly signingKeys: ReadonlyMap<string, string>;
-  readonly safeguards?: Pick<Wallet, 'formerKeys' | 'backups' | 'publicKey' | 'verifier'>;
+  readonly safeguards?: Pick<Wallet, 'formerKeys' | 'backups' | 'publicKey' | 'verifier' | 'kind' | 'nodeSets'>;
   /** Addresses of all peers of the node's cluster. */
   readonly addresses: readonly string[];
   /** Every node's root certificate, by name. Set only if the nodes use these for TLS between them. */
@@ -47,8 +47,19 @@ export function buildMpcNodeEnvironmentVariables(deployment: MpcNodeDeployment):
 }
 
 function safeguardVariables({ safeguards = {} }: MpcNodeDeployment): Readonly<Record<string, string>> {
-  const { formerKeys = [], backups = new Map<string, undefined>(), publicKey = '', verifier } = safeguards;
+  const {
+    formerKeys = [],
+    backups = new Map<string, undefined>(),
+    publicKey = '',
+    verifier,
+    kind = '',
+    nodeSets = [],
+  } = safeguards;
   const variables = {
+    QUORATE_WALLET_KIND: kind,
+    QUORATE_NODE_SETS: nodeSets
+      .map(({ firstEpoch, threshold, nodes }) => `${firstEpoch}:${threshold}:${nodes.join()}`)
+      .join(' '),
     QUORATE_FORMER_SIGNING_KEYS: formerKeys.map(({ node, lastEpoch, key }) => `${node}=${lastEpoch}:${key}`).join(' '),
     QUORATE_BACKUP_NODES: [...backups.keys()].join(' '),
     QUORATE_PUBLIC_KEY: publicKey,

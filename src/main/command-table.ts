@@ -372,6 +372,36 @@ export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
         summary: 'Pin a new signing key for a node',
         load: () => import('../wallet/commands/shares/replace-key.ts'),
       },
+      'reshare': {
+        summary: 'Move a wallet to other nodes or another threshold',
+        load: () => import('../wallet/commands/shares/reshare.ts'),
+      },
+      'retire': {
+        summary: 'Give up a wallet for good, and destroy its shares',
+        load: () => import('../wallet/commands/shares/retire.ts'),
+      },
+    },
+  },
+  'keyring': {
+    group: 'Run MPC nodes',
+    summary: "Manage the keys that encrypt a node's own database",
+    commands: {
+      create: {
+        summary: "Generate and back up this node's first key",
+        load: () => import('../wallet/commands/keyring/create.ts'),
+      },
+      import: {
+        summary: 'Store a key or password that the program already uses',
+        load: () => import('../wallet/commands/keyring/import.ts'),
+      },
+      rotate: {
+        summary: 'Add a new key version, and keep the old ones',
+        load: () => import('../wallet/commands/keyring/rotate.ts'),
+      },
+      destroy: {
+        summary: 'Destroy a key version that nothing uses',
+        load: () => import('../wallet/commands/keyring/destroy.ts'),
+      },
     },
   },
   'node': {

@@ -105,7 +105,7 @@ export async function createShareBackup(
 }
 
 /** @throws QuorateError `key-unusable` for a key that cannot be used, or is not the pinned one; `file-missing`. */
-async function loadCustodianKeys(
+export async function loadCustodianKeys(
   { custodians }: WalletBackupConfig,
   { openpgp, readKey }: ShareBackupDependencies,
 ): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PgpPublicKeyInfo }[]> {

@@ -15,6 +15,7 @@ import {
 } from '../shares/share-version-state.ts';
 import { findCommittedShareHeader } from '../shares/stored-share.ts';
 import { statementHashSchema } from '../shares/sign-and-parse-status-statement.ts';
+import { MAX_RECORD_FILE_BYTES } from '../shares/record-size.ts';
 
 export const BACKUP_FORMAT = 'quorate-backup/1';
 export const BACKUP_MANIFEST_FILE = 'manifest.json';
@@ -24,7 +25,6 @@ export const PASSPHRASE_PIECES_FOLDER = 'pieces';
 export const getPassphrasePiecePath = (custodian: string): string =>
   `${PASSPHRASE_PIECES_FOLDER}/${slugifyCustodianName(custodian)}.pgp`;
 
-const MAX_MANIFEST_BYTES = 2 << 20;
 const MAX_FILE_BYTES = MAX_MPC_SHARE_BYTES + (64 << 10);
 
 const custodianSchema = v.strictObject({
@@ -76,7 +76,7 @@ export function parseBackupManifest(text: string, signature: string): SignedBack
 
 /** @throws QuorateError `file-missing` for a folder without a manifest, `backup-invalid`. */
 export async function readBackupManifest(folder: string): Promise<SignedBackupManifest> {
-  const text = await readFileWithLimit(join(folder, BACKUP_MANIFEST_FILE), MAX_MANIFEST_BYTES).catch(
+  const text = await readFileWithLimit(join(folder, BACKUP_MANIFEST_FILE), MAX_RECORD_FILE_BYTES).catch(
     (error: unknown) => {
       if (!isQuorateError(error, 'file-missing')) throw error;
       throw new QuorateError('file-missing', `${folder} has no ${BACKUP_MANIFEST_FILE}`, {

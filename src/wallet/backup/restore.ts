@@ -1,4 +1,5 @@
-import { publishTrialRestore } from '../shares/backup-reports.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { publishRestoredBackup, publishTrialRestore } from '../shares/backup-reports.ts';
 import { verifyShareCommitment } from '../shares/feldman-commitment.ts';
 import {
   assertShareMatchesHeaderHash,
@@ -9,6 +10,7 @@ import {
 } from '../shares/envelope.ts';
 import { type ShareEpochState, computeWalletState, type Wallet } from '../shares/share-version-state.ts';
 import {
+  assertWalletInUse,
   readCommittedShareEpoch,
   shareRefreshConflictError,
   saveCommittedShareEpoch,
@@ -26,6 +28,7 @@ import { buildShareForRollback, stageShare } from '../shares/stage-new-share.ts'
 import { signNodeStatement } from '../shares/sign-and-parse-status-statement.ts';
 import {
   invalidBackupError,
+  renderBackupManifest,
   type BackupManifest,
   type SignedBackupManifest,
   verifyBackupManifest,
@@ -59,6 +62,7 @@ export async function checkBackupRestorable(
   }
   const { commit } = verifyBackupManifest(wallet, signed);
   const walletState = computeWalletState(wallet, await node.store.statements());
+  assertWalletInUse(wallet, walletState);
   const storedEpoch = walletState.epochs.get(header.epoch);
   if (storedEpoch?.commit !== undefined && storedEpoch.commit !== commit) {
     throw invalidBackupError(
@@ -124,9 +128,18 @@ export function restoreShare(
       );
       await readVerifiedShareHeader(wallet, node, current);
     }
-    await saveCommittedShareEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(node, current);
     await reportShareLostOrRestored(wallet, node, current, true);
     await publishShareAcknowledgement(wallet, node, current);
+    // A keyring's newest key is withheld without a report, which may have been lost with the KV store.
+    if (wallet.kind === 'keyring')
+      await publishRestoredBackup(
+        wallet,
+        node,
+        current,
+        manifest.madeFor,
+        sha256OfText(renderBackupManifest(manifest)),
+      );
   });
 }
 
@@ -178,5 +191,17 @@ export async function stageShareFromBackup(
   salted: Uint8Array,
 ): Promise<number> {
   assertShareMatchesHeaderHash(salted, header);
+  if (wallet.kind === 'keyring') {
+    const { current } = await readCommittedShareEpoch(wallet, node);
+    if (await canRead(wallet, node, current)) {
+      throw new QuorateError(
+        'key-in-use',
+        `${node.name} can read its current keyring, whose newer keys going back would destroy`,
+        {
+          hint: 'To read an old database backup, decrypt the keyring backup on another machine: see docs/keyrings.md.',
+        },
+      );
+    }
+  }
   return (await stageShare(wallet, node, buildShareForRollback({ header, share: stripShareSalt(salted) }))).epoch;
 }

@@ -86,6 +86,35 @@ export async function openNodeHsmSession(
   });
 }
 
+type NodeHsmSession = Awaited<ReturnType<typeof openNodeHsmSession>>;
+const sharedSessions = new WeakMap<
+  CommandContext,
+  Map<string, { readonly opening: Promise<NodeHsmSession>; users: number }>
+>();
+
+/** Like `openNodeHsmSession`, with one session for all of a command's wallets: a PIN may be readable only once. */
+export async function openSharedNodeHsmSession(
+  context: CommandContext,
+  token: NodeHsmToken,
+  pin: HsmPinOptionValues,
+): Promise<NodeHsmSession> {
+  const sessions =
+    sharedSessions.get(context) ?? new Map<string, { readonly opening: Promise<NodeHsmSession>; users: number }>();
+  sharedSessions.set(context, sessions);
+  const key = `${token.serial} ${token.module}`;
+  const shared = sessions.get(key) ?? { opening: openNodeHsmSession(context, token, pin), users: 0 };
+  sessions.set(key, shared);
+  shared.users += 1;
+  const opened = await shared.opening;
+  const close = (): void => {
+    shared.users -= 1;
+    if (shared.users > 0) return;
+    sessions.delete(key);
+    opened.close();
+  };
+  return { ...opened, close };
+}
+
 function resolvePinSource({ env }: CommandContext, pin: HsmPinOptionValues): HsmPinOptionValues {
   const hasPinOption = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
   if (hasPinOption) return pin;

@@ -20,6 +20,7 @@ import {
   getShareLocation,
   walletOptions,
 } from './load-wallet.ts';
+import { assertNoLaterKeyringBackup } from '../keyring/later-backup.ts';
 
 export const walletArgument = { name: 'WALLET', description: 'name of a wallet in quorate.yaml' } as const;
 export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
@@ -65,12 +66,25 @@ async function connectNode(
     if (copies.some(({ written }) => written)) warnIfBackupOnSameDisk(context, copies);
     return report;
   };
-  const hasFolders = (loadedWallet.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
+  const checkBackup: MpcNode['checkBackup'] = async (committed) => {
+    const { assertBackupPossible } = await import('../backup/check-before-commit.ts');
+    const plan = await loadBackupPlan(context, loadedWallet, node.name, values);
+    await assertBackupPossible(plan);
+    const { name, kind } = loadedWallet.wallet;
+    if (kind === 'keyring')
+      await assertNoLaterKeyringBackup(
+        { name, node: node.name, committed },
+        plan.folders.map(({ folder }) => folder),
+      );
+  };
+  const backupConfig = loadedWallet.config?.nodes[node.name]?.backup;
+  const hasFolders = (backupConfig?.copies.length ?? 0) > 0;
   return {
     ...node,
     ...omitUndefined({
       verify: createExternalShareVerifier(context, loadedWallet.wallet),
       backUp: hasFolders ? backUp : undefined,
+      checkBackup: backupConfig === undefined ? undefined : checkBackup,
     }),
   };
 }

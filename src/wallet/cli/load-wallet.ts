@@ -13,7 +13,8 @@ import type { Wallet } from '../shares/share-version-state.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { findSharedClusters, type SameClusterNodeGroups } from '../shares/node-locations.ts';
 import { createAlwaysFailingSigner } from '../shares/signing.ts';
-import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
+import { openSharedNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
+import { getNodeWallet } from '../shares/node-sets.ts';
 
 /** A wallet, with the settings needed to reach its nodes' KV stores. */
 export interface WalletWithConfig {
@@ -112,6 +113,35 @@ export async function loadConfiguredWallet(
   };
 }
 
+/**
+ * Returns the wallet as this machine's node follows it: see `getNodeWallet`.
+ * @throws QuorateError `usage` (no such node).
+ */
+export function selectOwnWallet<W extends WalletWithConfig>(
+  context: CommandContext,
+  loadedWallet: W,
+  values: Pick<MpcNodeOptionValues, 'node'>,
+): W {
+  const node = resolveNodeName(context, values.node);
+  getShareLocation(loadedWallet, node);
+  return { ...loadedWallet, wallet: getNodeWallet(loadedWallet.wallet, node) };
+}
+
+/** Returns the wallet itself or, for a keyring, each node's own. */
+export function listIndependentWallets<W extends WalletWithConfig>(loadedWallet: W): W[] {
+  const { wallet } = loadedWallet;
+  if (wallet.kind !== 'keyring') return [loadedWallet];
+  return [...wallet.nodes.keys()].sort().map((node) => ({ ...loadedWallet, wallet: getNodeWallet(wallet, node) }));
+}
+
+/** @throws QuorateError `usage`. */
+export function assertNotKeyring({ wallet }: WalletWithConfig, action: string): void {
+  if (wallet.kind !== 'keyring') return;
+  throw new QuorateError('usage', `${wallet.name} is a keyring, which cannot be ${action}`, {
+    hint: 'Change a keyring with quorate keyring create, import, rotate or destroy.',
+  });
+}
+
 export function resolveMpcNodeHomeFolder(context: CommandContext, home: string | undefined): string {
   return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? DEFAULT_NODE_HOME);
 }
@@ -182,7 +212,7 @@ export async function loadMpcNodePrivateKeys(
   const { openNodeKeyFiles, openNodeStateFile } = await import('../shares/node-key-files.ts');
   const token = await readNodeHsmToken(home);
   const hsmSession =
-    token === undefined ? undefined : await openNodeHsmSession(context, token, values).catch(withLostTokenHint);
+    token === undefined ? undefined : await openSharedNodeHsmSession(context, token, values).catch(withLostTokenHint);
   const keys =
     hsmSession === undefined
       ? await openNodeKeyFiles(home, loadedWallet.wallet.name, context.env['CREDENTIALS_DIRECTORY'])

@@ -4,8 +4,19 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { createKvShareStore } from '../shares/kv-store.ts';
 import type { SameClusterNodeGroups } from '../shares/node-locations.ts';
-import type { MpcNodeKvStoreConnection } from '../shares/sync-share-status-statements.ts';
-import { fetchSessionClusterId, type WalletWithConfig, getShareLocation, assertNodeClusterId } from './load-wallet.ts';
+import {
+  type CollectedShareStatusStatements,
+  collectShareStatusStatements,
+  type MpcNodeKvStoreConnection,
+} from '../shares/sync-share-status-statements.ts';
+import {
+  fetchSessionClusterId,
+  type WalletWithConfig,
+  getShareLocation,
+  assertNodeClusterId,
+  listIndependentWallets,
+} from './load-wallet.ts';
+import { getNodeWallet } from '../shares/node-sets.ts';
 
 interface Stores {
   readonly reached: readonly MpcNodeKvStoreConnection[];
@@ -33,7 +44,7 @@ export async function connectToNodeKvStores(
           store: createKvShareStore(
             session,
             getShareLocation(loadedWallet, node).mount,
-            loadedWallet.wallet,
+            getNodeWallet(loadedWallet.wallet, node),
             context.signal,
           ),
         };
@@ -44,6 +55,22 @@ export async function connectToNodeKvStores(
     }),
   );
   return { reached, shared: loadedWallet.sharedBy(clusterIds) };
+}
+
+/** Reads the statements of a wallet, or separately those of each node's keyring. */
+export function collectIndependentStatements<W extends WalletWithConfig>(
+  loadedWallet: W,
+  reached: readonly MpcNodeKvStoreConnection[],
+): Promise<{ readonly own: W; readonly collected: CollectedShareStatusStatements }[]> {
+  return Promise.all(
+    listIndependentWallets(loadedWallet).map(async (own) => ({
+      own,
+      collected: await collectShareStatusStatements(
+        own.wallet,
+        reached.filter(({ node }) => own.wallet.nodes.has(node)),
+      ),
+    })),
+  );
 }
 
 /**

@@ -25,9 +25,10 @@ import {
 } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
+import { getNodeSet } from './node-sets.ts';
 
 /**
- * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node
+ * Abandons an epoch for all nodes. For a committed epoch whose share this node
  * has lost, gives up only that share: the other nodes stop waiting, and this node can take part in the next epoch.
  * @throws QuorateError `epoch-conflict` if this node has signed the commit record and can read its share, or if fewer
  * than a threshold of other nodes have acknowledged theirs; `epoch-stale`; `node-busy`.
@@ -36,20 +37,21 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
   return node.state.exclusively(async () => {
     const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    const lacksAcknowledgement = current?.epoch === epoch && !current.acknowledged.has(node.name);
+    const lacksAcknowledgement =
+      current?.epoch === epoch && current.members.includes(node.name) && !current.acknowledged.has(node.name);
     if (!lacksAcknowledgement || (await findShareLossError(wallet, node, current)) === undefined) {
       await abandonShareRefresh(wallet, node, view, epoch);
       return 'epoch';
     }
-    if (current.acknowledged.size < wallet.threshold) {
-      const condition = `${wallet.threshold} nodes have reported that they can read theirs`;
+    if (current.acknowledged.size < current.threshold) {
+      const condition = `${current.threshold} nodes have reported that they can read theirs`;
       throw shareRefreshConflictError(
         wallet,
         epoch,
         `this MPC node can only continue without its lost key share once ${condition}`,
       );
     }
-    await saveCommittedShareEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(node, current);
     await reportShareLostOrRestored(wallet, node, current, false);
     await publishShareAcknowledgement(wallet, node, current);
     return 'share';
@@ -57,9 +59,8 @@ export function abandonRefreshOrLostShare(wallet: Wallet, node: MpcNode, epoch: 
 }
 
 /**
- * Abandons an epoch: this node will never sign its commit record, so it can never be committed. The decision is saved
- * and published before the share is destroyed. If the process is killed in between, `discardFailedShareRefreshes`
- * finishes the work.
+ * Abandons an epoch: this node will never sign its commit record, so it can never be committed. The share stays until a
+ * later epoch is committed: a node whose disk and store were both rolled back may have signed the record after all.
  * @throws QuorateError `epoch-conflict` if this node has signed the commit record, or that of another open epoch.
  */
 export async function abandonShareRefresh(
@@ -68,6 +69,8 @@ export async function abandonShareRefresh(
   walletState: WalletState,
   epoch: number,
 ): Promise<void> {
+  if (!getNodeSet(wallet, epoch).nodes.includes(node.name))
+    throw shareRefreshConflictError(wallet, epoch, `${node.name} is not one of the nodes of this epoch`);
   const state = await requireNodeState(node);
   const signed = getLastSignedShareEpoch(state);
   if (epoch <= state.committed || epoch === signed || walletState.epochs.get(epoch)?.votes.has(node.name) === true) {
@@ -94,7 +97,6 @@ export async function abandonShareRefresh(
     'abandoned',
     serialiseNodeStatement(REFRESH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch }),
   );
-  await destroyShareVersion(node, epoch);
 }
 
 /** Reports whether a node at epoch `committed` can no longer commit `epochState`, even if it has already signed it. */
@@ -103,9 +105,8 @@ export function isRefreshBlockedForNode(epochState: ShareEpochState, node: strin
 }
 
 /**
- * Destroys this node's shares of epochs that can never be committed, and abandons epochs that cannot be completed. An
- * epoch that this node has signed is kept until the wallet is past it, because the node that abandoned it might also
- * have signed it. Only `retireOldShares` destroys committed epochs.
+ * Abandons epochs that cannot be completed, and destroys this node's shares of the failed epochs that the wallet has
+ * passed. Only `retireOldShares` destroys committed epochs.
  * @returns the epoch that this call abandoned, if any. Each call abandons at most one.
  */
 export async function discardFailedShareRefreshes(
@@ -126,10 +127,7 @@ export async function discardFailedShareRefreshes(
       continue;
     }
     if (epochState?.votes.has(node.name) === true || epoch === signed) continue;
-    if (epochState?.abandoned.has(node.name) === true) {
-      await destroyShareVersion(node, epoch);
-      continue;
-    }
+    if (epochState?.abandoned.has(node.name) === true || !getNodeSet(wallet, epoch).nodes.includes(node.name)) continue;
     const cannotCommit =
       epoch <= (state.decided?.epoch ?? 0) ||
       (epochState !== undefined &&

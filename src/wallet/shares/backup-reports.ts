@@ -14,6 +14,7 @@ import {
   type Wallet,
 } from './share-version-state.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
+import { sha256OfText } from './envelope.ts';
 
 /** A node's backup according to its latest report, with the evidence that custodians can decrypt this very backup. */
 export interface LatestBackup {
@@ -98,6 +99,23 @@ export async function publishBackupReport(wallet: Wallet, node: MpcNode, report:
     node,
     'backed-up',
     serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, undated),
+  );
+}
+
+/** Reports that the epoch has a backup, because the node was just restored from it. The location of its copies is unknown. */
+export async function publishRestoredBackup(
+  wallet: Wallet,
+  node: MpcNode,
+  { epoch, commit = '', backups }: ShareEpochState,
+  custodians: string,
+  manifest: string,
+): Promise<void> {
+  if (backups.has(node.name)) return;
+  const report = { wallet: wallet.name, epoch, commit: sha256OfText(commit), manifest, custodians, copies: [] };
+  await publishShareStatusStatement(
+    node,
+    'backed-up',
+    serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report),
   );
 }
 

@@ -1,8 +1,10 @@
 import { QuorateError } from '../../core/errors.ts';
+import { decodeKeyringKeys } from '../keyring/keys.ts';
 import { publishBackupReport } from './backup-reports.ts';
 import { isVerifiableScheme, verifyShareCommitment } from './feldman-commitment.ts';
 import {
   computeTestSignatureChallenge,
+  findEpochToRetire,
   isRevertInProgress,
   listNodesKeepingPreviousShare,
   listNodesWithLostShare,
@@ -33,6 +35,7 @@ import {
 import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
+import { getLatestNodeSet } from './node-sets.ts';
 
 /** An operator's input: a test signature in hexadecimal, or the decision to confirm without one. */
 export type EvidenceThatNewSharesWork =
@@ -52,6 +55,8 @@ export function confirmNewSharesWork(
 ): Promise<{ readonly epoch: number; readonly evidence: ShareValidityEvidence }> {
   return node.state.exclusively(async () => {
     const { current } = await readCommittedShareEpoch(wallet, node);
+    if (!current.members.includes(node.name))
+      throw shareRefreshConflictError(wallet, current.epoch, `${node.name} holds no share of this epoch to confirm`);
     if (epoch !== undefined && epoch !== current.epoch) {
       throw shareRefreshConflictError(
         wallet,
@@ -87,7 +92,7 @@ export async function confirmNewSharesAutomatically(
   walletState: WalletState,
   current: ShareEpochState,
 ): Promise<boolean> {
-  if (!listUnconfirmedNodes(wallet, walletState, current).includes(node.name)) return false;
+  if (!listUnconfirmedNodes(walletState, current).includes(node.name)) return false;
   if (listNodesWithoutBackup(wallet, current).length > 0) return false;
   const type = await verifyStoredShare(wallet, node, current);
   if (type === undefined) return false;
@@ -105,8 +110,12 @@ export function verifyStoredShare(
   wallet: Wallet,
   node: MpcNode,
   epoch: ShareEpochState,
-): Promise<'commitment' | 'verifier' | undefined> {
+): Promise<'commitment' | 'verifier' | 'keyring' | undefined> {
   return withDecryptedShare(wallet, node, epoch, async ({ header, share }) => {
+    if (wallet.kind === 'keyring') {
+      decodeKeyringKeys(header, share);
+      return 'keyring';
+    }
     if ((await verifyShareCommitment(header, share)) === 'checked') return 'commitment';
     if (node.verify === undefined) return undefined;
     await node.verify(
@@ -164,7 +173,10 @@ async function findWalletKey(
   node: MpcNode,
   { epoch, commitment: [key] }: ShareHeader,
 ): Promise<string> {
-  if (wallet.publicKey !== undefined) return wallet.publicKey;
+  const pinnedKey = wallet.publicKey;
+  // An x-only key lacks the y-coordinate, which an ECDSA signature needs.
+  if (pinnedKey?.length === 64 && key !== undefined && isSamePublicKey(pinnedKey, key)) return key;
+  if (pinnedKey !== undefined) return pinnedKey;
   const olderHeaders = (await node.store.headers()).filter((one) => one.epoch < epoch);
   const mismatchedHeader = olderHeaders.find(
     ({ commitment: [olderKey = ''] }) => !isSamePublicKey(olderKey, key ?? ''),
@@ -179,34 +191,38 @@ async function findWalletKey(
 
 /**
  * Destroys the node's shares of all epochs before the committed one, once every node has confirmed that epoch.
- * @returns whether it retired them.
+ * @returns the last epoch that it retired, if any.
  */
 export async function retireOldShares(
   wallet: Wallet,
   node: MpcNode,
   walletState: WalletState,
   current: ShareEpochState,
-): Promise<boolean> {
-  const { previous } = current;
-  if (previous === 0 || isRevertInProgress(walletState) || listNodesWithLostShare(wallet, current).length > 0)
-    return false;
-  if (
-    listUnconfirmedNodes(wallet, walletState, current).length > 0 ||
-    listNodesWithoutBackup(wallet, current).length > 0
-  )
-    return false;
+): Promise<number | undefined> {
+  const lastEpoch = findEpochToRetire(wallet, current, node.name);
+  if (lastEpoch === undefined || isRevertInProgress(walletState) || listNodesWithLostShare(current).length > 0)
+    return undefined;
+  const isMember = current.members.includes(node.name);
+  // A node that is to return keeps its share, because the wallet may be going back to it.
+  if (!isMember && getLatestNodeSet(wallet).nodes.includes(node.name)) return undefined;
+  if (listUnconfirmedNodes(walletState, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0)
+    return undefined;
   // A restored disk or store can have brought back an epoch that was retired.
   const olderEpochs = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
   if (olderEpochs.length === 0 && !listNodesKeepingPreviousShare(wallet, walletState, current).includes(node.name))
-    return false;
-  // The statements may be stale, so verify the backup and then the share once more.
-  if (node.backUp !== undefined) await publishBackupReport(wallet, node, await node.backUp(current));
-  await readVerifiedShareHeader(wallet, node, current);
+    return undefined;
+  if (isMember) {
+    // The statements may be stale, so verify the backup and then the share once more.
+    if (node.backUp !== undefined) await publishBackupReport(wallet, node, await node.backUp(current));
+    await readVerifiedShareHeader(wallet, node, current);
+  }
   for (const epoch of olderEpochs) await destroyShareVersion(node, epoch);
-  await publishShareStatusStatement(
-    node,
-    'retired',
-    serialiseNodeStatement(OLD_SHARES_RETIRED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: previous }),
-  );
-  return true;
+  await publishRetirement(wallet, node, lastEpoch);
+  return lastEpoch;
+}
+
+/** Publishes that the node has destroyed its keys of `epoch` and all earlier epochs. */
+export function publishRetirement(wallet: Wallet, node: MpcNode, epoch: number): Promise<void> {
+  const text = serialiseNodeStatement(OLD_SHARES_RETIRED_STATEMENT_FORMAT, { wallet: wallet.name, epoch });
+  return publishShareStatusStatement(node, 'retired', text);
 }

@@ -5,7 +5,9 @@ import { type HpkeDecryptor, hpkeEncrypt } from './hpke.ts';
 import {
   base64Schema,
   epochSchema,
+  plainText,
   statementHashSchema,
+  timestampSchema,
   walletOrNodeNameSchema,
   parseSignedNodeStatement,
   type SignedNodeStatement,
@@ -32,6 +34,17 @@ const indexSchema = v.union([
   ),
 ]);
 
+/** Destroyed versions count too: their entries record who destroyed them. */
+export const MAX_KEYRING_VERSIONS = 1000;
+const keyringVersionSchema = v.strictObject({
+  /** The epoch that added the key, so that no number ever stands for two keys. */
+  version: epochSchema,
+  created: timestampSchema,
+  imported: v.boolean(),
+  destroyed: v.exactOptional(v.strictObject({ by: plainText(80), time: timestampSchema })),
+});
+export type KeyringVersion = v.InferOutput<typeof keyringVersionSchema>;
+
 /**
  * The public metadata of one node's share of one epoch, bound to its ciphertext as associated data. `hash` is the
  * SHA-256 of the salted share, so that a low-entropy share cannot be guessed from it.
@@ -52,6 +65,10 @@ export const shareHeaderSchema = v.strictObject({
   run: v.exactOptional(mpcRunIdSchema),
   /** In a revert, the earlier epoch from which this share was taken. */
   from: v.exactOptional(epochSchema),
+  /** The BIP 32 chain code, which determines the derived addresses together with the public key. */
+  chainCode: v.exactOptional(statementHashSchema),
+  /** Only in a keyring: its key versions, oldest first. */
+  versions: v.exactOptional(v.pipe(v.array(keyringVersionSchema), v.maxLength(MAX_KEYRING_VERSIONS))),
   hash: statementHashSchema,
 });
 

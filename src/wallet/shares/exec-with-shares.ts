@@ -14,12 +14,14 @@ const SHARES_DESCRIPTOR = 3;
  * Serialises the shares for the node's program: `{"wallet", "node", "shares": [{"epoch", …, "share"}]}`, with each
  * share in base64 and the committed epoch first. The caller wipes the result.
  * @param tls JSON with the node's certificate and trusted roots, added as `tls`.
+ * @param keyring JSON that is added as `keyring`, and wiped.
  */
 export function serialiseSharesForNodeProgram(
   wallet: string,
   node: string,
   shares: readonly LoadedKeyShare[],
   tls?: Secret,
+  keyring?: Uint8Array,
 ): Uint8Array {
   const parts: Uint8Array[] = [];
   const appendText = (part: string): void => {
@@ -27,13 +29,27 @@ export function serialiseSharesForNodeProgram(
   };
   appendText(`{"wallet":${JSON.stringify(wallet)},"node":${JSON.stringify(node)},"shares":[`);
   for (const [position, { epoch, header, indexes, challenge, share }] of shares.entries()) {
-    const { scheme, threshold, index, commitment, run } = header;
-    const metadataJson = JSON.stringify({ epoch, scheme, threshold, index, commitment, run, indexes, challenge });
+    const { scheme, threshold, index, commitment, chainCode, run } = header;
+    const metadataJson = JSON.stringify({
+      epoch,
+      scheme,
+      threshold,
+      index,
+      commitment,
+      chainCode,
+      run,
+      indexes,
+      challenge,
+    });
     appendText(`${position === 0 ? '' : ','}${metadataJson.slice(0, -1)},"share":"`);
     parts.push(encodeBase64Bytes(share));
     appendText('"}');
   }
   appendText(']');
+  if (keyring !== undefined) {
+    appendText(',"keyring":');
+    parts.push(keyring);
+  }
   if (tls !== undefined) {
     appendText(',"tls":');
     parts.push(tls.expose((bytes) => Uint8Array.from(bytes)));

@@ -95,7 +95,7 @@ function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: Pu
 
 function parseCommitmentPoints<P extends Point<P>>(
   curve: Curve<P>,
-  { threshold, commitment }: PublicShareData,
+  { scheme, threshold, commitment }: PublicShareData,
 ): readonly P[] {
   if (commitment.length !== threshold) {
     throw commitmentMismatchError(
@@ -104,7 +104,8 @@ function parseCommitmentPoints<P extends Point<P>>(
   }
   try {
     return commitment.map((hex) => {
-      const point = curve.fromHex(hex);
+      // An x-only point (BIP 340) has an even y-coordinate.
+      const point = curve.fromHex(scheme === 'feldman-secp256k1' && hex.length === 64 ? `02${hex}` : hex);
       point.assertValidity();
       if (!point.isTorsionFree()) throw new Error();
       return point;

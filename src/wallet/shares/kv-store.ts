@@ -30,6 +30,7 @@ const PREFIXED_KINDS: readonly ShareStatusStatementType[] = [
   'readable',
   'read-back',
   'trial-restore',
+  'closed',
 ];
 
 const envelopesSchema = v.strictObject({ envelopes: v.array(storedShareEnvelopeSchema) });

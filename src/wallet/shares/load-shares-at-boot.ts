@@ -25,6 +25,7 @@ import {
 } from './node-state.ts';
 import { publishShareAcknowledgement, withDecryptedShare } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
+import { getLatestNodeSet } from './node-sets.ts';
 
 /** A decrypted share for the node's program. The receiver wipes it. */
 export interface LoadedKeyShare {
@@ -36,6 +37,8 @@ export interface LoadedKeyShare {
   readonly indexes: Readonly<Record<string, ShareHeader['index']>>;
   /** The message of the epoch's test signature, in hexadecimal. */
   readonly challenge: string;
+  /** Whether the node has ever read back a backup of this epoch. */
+  readonly isBackedUp: boolean;
 }
 
 export interface NodeBootResult {
@@ -71,16 +74,40 @@ export async function loadSharesAtNodeBoot(
   const state = savedState ?? inferLocalState(wallet, node.name, storeState, missingStateOptions);
   const walletState = getWalletStateForNode(wallet, state, storeState);
   const current = requireCommittedShareEpoch(wallet, walletState);
+  if (!current.members.includes(node.name)) return loadLeavingNodeShare(wallet, node, walletState, current);
   try {
     return await loadEpochShares(wallet, node, walletState, current);
   } catch (error) {
     const previousEpoch = findPreviousEpoch(walletState, current);
     const canUsePreviousEpoch =
-      previousEpoch !== undefined && state.committed <= previousEpoch.epoch && !current.acknowledged.has(node.name);
+      previousEpoch?.members.includes(node.name) === true &&
+      state.committed <= previousEpoch.epoch &&
+      !current.acknowledged.has(node.name);
     if (!canUsePreviousEpoch || !isQuorateError(error, 'share-undecryptable')) throw error;
     // This node cannot use the new epoch, but the others keep the previous one until it acknowledges.
     return { ...(await loadEpochShares(wallet, node, walletState, previousEpoch)), unacknowledged: error };
   }
+}
+
+/** A leaving node signs with the previous epoch for as long as the other nodes still load it. */
+async function loadLeavingNodeShare(
+  wallet: Wallet,
+  node: MpcNode,
+  walletState: WalletState,
+  current: ShareEpochState,
+): Promise<NodeBootResult> {
+  const previousEpoch = findPreviousEpoch(walletState, current);
+  if (previousEpoch?.members.includes(node.name) === true && !isAcknowledgedByAllNodes(current))
+    return { shares: [await loadShare(wallet, node, previousEpoch)] };
+  const message = `${node.name} holds no share of ${wallet.name}: epoch ${current.epoch} belongs to ${current.members.join(', ')}`;
+  if (getLatestNodeSet(wallet).nodes.includes(node.name)) {
+    throw new QuorateError('epoch-uncommitted', message, {
+      hint: "A joining node boots once the resharing is committed. Run the MPC program's resharing without quorate node boot, and pipe its share into quorate shares put.",
+    });
+  }
+  throw new QuorateError('epoch-stale', message, {
+    hint: `This node is not part of the wallet. To destroy its old shares once the new ones are confirmed, run: quorate shares refresh ${wallet.name} --node ${node.name}`,
+  });
 }
 
 function findPreviousEpoch({ epochs }: WalletState, current: ShareEpochState): ShareEpochState | undefined {
@@ -97,7 +124,7 @@ async function loadEpochShares(
   const shares: [LoadedKeyShare, ...LoadedKeyShare[]] = [await loadShare(wallet, node, current)];
   try {
     const previousEpoch = findPreviousEpoch(walletState, current);
-    if (!isAcknowledgedByAllNodes(wallet, current) && previousEpoch !== undefined) {
+    if (!isAcknowledgedByAllNodes(current) && previousEpoch !== undefined) {
       // A node that was restored has only the committed epoch.
       await loadShare(wallet, node, previousEpoch).then(
         (share) => shares.push(share),
@@ -106,9 +133,9 @@ async function loadEpochShares(
         },
       );
     }
-    const isUnconfirmed = listUnconfirmedNodes(wallet, walletState, current).includes(node.name);
+    const isUnconfirmed = listUnconfirmedNodes(walletState, current).includes(node.name);
     const isChecked = shares[0].commitment === 'checked';
-    await saveBootState(wallet, node, current, isUnconfirmed && !isChecked);
+    await saveBootState(node, current, isUnconfirmed && !isChecked);
     const shouldConfirm = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
     const unacknowledged = await tryAcknowledge(wallet, node, current, shouldConfirm);
     return { shares, ...omitUndefined({ unacknowledged }) };
@@ -119,16 +146,11 @@ async function loadEpochShares(
 }
 
 /** Saves the local state before a share is passed on, so that older epochs are rejected from then on. */
-async function saveBootState(
-  wallet: Wallet,
-  node: MpcNode,
-  current: ShareEpochState,
-  awaitsSignature: boolean,
-): Promise<void> {
+async function saveBootState(node: MpcNode, current: ShareEpochState, awaitsSignature: boolean): Promise<void> {
   const state = await node.state.read();
   if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
   await node.state.exclusively(async () => {
-    await saveCommittedShareEpoch(wallet, node, current);
+    await saveCommittedShareEpoch(node, current);
     if (awaitsSignature) await node.state.write({ ...(await requireNodeState(node)), booted: current.epoch });
   });
 }
@@ -140,6 +162,7 @@ function loadShare(wallet: Wallet, node: MpcNode, epochState: ShareEpochState): 
     commitment: await verifyShareCommitment(header, share),
     indexes: Object.fromEntries([...epochState.staged].map(([name, staged]) => [name, staged.header.index])),
     challenge: computeTestSignatureChallenge(epochState),
+    isBackedUp: epochState.backups.has(node.name),
     share: Uint8Array.from(share),
   }));
 }
@@ -169,6 +192,15 @@ function inferLocalState(
   missingStateOptions: BootWithoutLocalStateOptions,
 ): MpcNodeLocalState {
   if (missingStateOptions.firstBoot === true) return { committed: 0 };
+  if (wallet.kind === 'keyring') {
+    throw new QuorateError(
+      'state-missing',
+      `${node} has no local state, so it cannot detect whether its keyring was rolled back`,
+      {
+        hint: "Restore its state file. Or start this node once with --first-boot and its quorate.yaml, which compares the KV store with the keyring's backups.",
+      },
+    );
+  }
   if (missingStateOptions.elsewhere !== undefined) {
     const otherNodes = [...wallet.nodes.keys()].filter((name) => name !== node);
     const missingNodes = otherNodes.filter((name) => missingStateOptions.elsewhere?.has(name) !== true);
@@ -187,7 +219,7 @@ function inferLocalState(
     );
     const committedEpoch = otherNodesState.epochs.get(otherNodesState.committed);
     const isAcknowledgedByOthers =
-      committedEpoch !== undefined && otherNodes.every((name) => committedEpoch.acknowledged.has(name));
+      committedEpoch?.members.every((name) => name === node || committedEpoch.acknowledged.has(name)) === true;
     if (isAcknowledgedByOthers && committedEpoch.commit === walletState.epochs.get(walletState.committed)?.commit)
       return { committed: otherNodesState.committed };
     if (isAcknowledgedByOthers && otherNodesState.committed > walletState.committed)

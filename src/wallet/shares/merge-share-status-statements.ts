@@ -86,7 +86,7 @@ function pruneStatements(wallet: Wallet, verified: SignedStatements): readonly P
 function findOldestNeededEpoch(wallet: Wallet, statements: readonly PublishedShareStatusStatement[]): number {
   try {
     const acknowledged = [...computeWalletState(wallet, statements).epochs.values()]
-      .filter((one) => isAcknowledgedByAllNodes(wallet, one))
+      .filter(isAcknowledgedByAllNodes)
       .toSorted((a, b) => b.epoch - a.epoch);
     const [last] = acknowledged;
     return last?.previous ?? 0;

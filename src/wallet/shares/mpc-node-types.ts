@@ -90,6 +90,11 @@ export interface MpcNode {
     headers: readonly Omit<ShareHeader, 'hash'>[],
     own: { readonly node: string; readonly share: Uint8Array },
   ) => Promise<void>;
+  /**
+   * Checks that the successor of the `committed` epoch could be backed up now.
+   * @throws QuorateError `epoch-stale` for a keyring with a later backup; `key-unusable`, `policy`, and file errors.
+   */
+  readonly checkBackup?: (committed: number) => Promise<void>;
   /** Writes missing copies of a committed epoch's backup, and reads it back from all configured folders. */
   readonly backUp?: (epoch: ShareEpochState) => Promise<BackupReport>;
 }

@@ -25,7 +25,6 @@ import { createAlwaysFailingSigner, type NodeSigner, createSignerFromPem } from 
 
 /** How long to wait for another process to release the lock on a wallet's state. */
 const STATE_LOCK_TIMEOUT_MS = 120_000;
-const MAX_RECORD_BYTES = 2 << 20;
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const SIGNING_KEY_FILE = 'signing.key';
 /** Name of the systemd credential that holds the signing key. */
@@ -153,7 +152,8 @@ export function openNodeStateFile(home: string, wallet: string): MpcNodeStateFil
     },
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
     readRecord: async () => {
-      const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
+      const { MAX_RECORD_FILE_BYTES } = await import('./record-size.ts');
+      const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_FILE_BYTES));
       const { publishedShareStatusStatementSchema } = await import('./share-version-state.ts');
       const result = v.safeParse(
         v.pipe(v.string(), v.parseJson(), v.array(publishedShareStatusStatementSchema)),

@@ -6,12 +6,14 @@ import {
   SHARE_STATUS_STATEMENT_FORMATS,
   type PublishedShareStatusStatement,
   computeWalletState,
+  isWalletRetired,
   suggestRaisingLastEpoch,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { signNodeStatement } from './sign-and-parse-status-statement.ts';
+import { assertNodesMatchStoredShares } from './stored-node-set.ts';
 
 /**
  * Returns the node's local state.
@@ -42,16 +44,22 @@ export function missingNodeStateError(node: string): QuorateError {
 export function getWalletStateForNode(wallet: Wallet, state: MpcNodeLocalState, walletState: WalletState): WalletState {
   const committed = Math.max(
     0,
-    ...[...walletState.epochs.values()].filter((one) => canSwitchToEpoch(wallet, state, one)).map(({ epoch }) => epoch),
+    ...[...walletState.epochs.values()].filter((one) => canSwitchToEpoch(state, one)).map(({ epoch }) => epoch),
   );
   if (committed >= state.committed) return { ...walletState, committed };
   const message = `${wallet.name}: the KV store is at key share epoch ${committed}, but this node has already used epoch ${state.committed}`;
+  assertNodesMatchStoredShares(wallet, walletState);
+  if (wallet.kind === 'keyring' && walletState.rejected === 0) {
+    throw new QuorateError('epoch-stale', message, {
+      hint: `The KV store was rolled back; find out who did it. Then restore the keyring's backup of epoch ${state.committed}: quorate shares restore ${wallet.name} --node NODE --backup DIR`,
+    });
+  }
   if (walletState.rejected > 0) {
     const rejected = formatCount(walletState.rejected, 'signed statement', 'signed statements');
     throw new QuorateError('epoch-stale', `${message}; ignored ${rejected} whose signature or content is invalid`, {
       hint:
         'If the nodes or signing keys in quorate.yaml were edited, undo that edit. ' +
-        'To change a key, use quorate shares replace-key; to change the nodes, create a new wallet. ' +
+        'To change a key, use quorate shares replace-key; to change the nodes, use quorate shares reshare. ' +
         'If quorate.yaml was not edited, the KV store was rolled back: run quorate shares refresh to copy the missing data from the other nodes.',
     });
   }
@@ -89,14 +97,28 @@ export async function readCommittedShareEpoch(
   return { view, current: requireCommittedShareEpoch(wallet, view) };
 }
 
-/** @throws QuorateError `epoch-uncommitted`. */
+/** @throws QuorateError `wallet-retired`. */
+export function assertWalletInUse(wallet: Wallet, walletState: WalletState): void {
+  if (!isWalletRetired(walletState)) return;
+  throw new QuorateError('wallet-retired', `${wallet.name} was retired for good`, {
+    hint: `To see who decided that, and why, run quorate shares status ${wallet.name}. For a new key, define a wallet with another name.`,
+  });
+}
+
+/** @throws QuorateError `epoch-uncommitted`, `wallet-retired`. */
 export function requireCommittedShareEpoch(wallet: Wallet, walletState: WalletState): ShareEpochState {
+  assertWalletInUse(wallet, walletState);
   const current = walletState.epochs.get(walletState.committed);
   if (current?.commit !== undefined) return current;
+  assertNodesMatchStoredShares(wallet, walletState);
+  const firstStep =
+    wallet.kind === 'keyring'
+      ? `For a new keyring, run quorate keyring create ${wallet.name}. If this node had one, restore it with quorate shares restore.`
+      : 'First stage the share of every node with quorate shares put, then run quorate shares refresh.';
   const changedKeyHint =
     'If this wallet was in use before, the likely cause is that a signing key in quorate.yaml was changed without quorate shares replace-key.';
   throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet (no key shares are in use)`, {
-    hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${walletState.rejected > 0 ? ` ${changedKeyHint}` : ''}`,
+    hint: `${firstStep}${walletState.rejected > 0 ? ` ${changedKeyHint}` : ''}`,
   });
 }
 
@@ -106,12 +128,12 @@ export function requireCommittedShareEpoch(wallet: Wallet, walletState: WalletSt
  * waits for it: both epochs need every node, so honest nodes never diverge. If a threshold of nodes has acknowledged
  * the earlier epoch, one of them is honest and will never sign the later one.
  */
-function canSwitchToEpoch(wallet: Wallet, state: MpcNodeLocalState, epochState: ShareEpochState): boolean {
+function canSwitchToEpoch(state: MpcNodeLocalState, epochState: ShareEpochState): boolean {
   if (epochState.commit === undefined) return false;
   return (
     epochState.epoch <= state.committed ||
     epochState.epoch >= getLastSignedShareEpoch(state) ||
-    epochState.acknowledged.size >= wallet.threshold
+    epochState.acknowledged.size >= epochState.threshold
   );
 }
 
@@ -124,11 +146,11 @@ export function getLastSignedShareEpoch({ decided, signed = 0 }: MpcNodeLocalSta
  * Saves `current` as the committed epoch in the node's local state, keeping its decisions on later epochs.
  * @throws QuorateError `node-busy` if another process has signed a later epoch in the meantime.
  */
-export async function saveCommittedShareEpoch(wallet: Wallet, node: MpcNode, current: ShareEpochState): Promise<void> {
+export async function saveCommittedShareEpoch(node: MpcNode, current: ShareEpochState): Promise<void> {
   const { epoch } = current;
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
-  if (state !== undefined && !canSwitchToEpoch(wallet, state, current)) {
+  if (state !== undefined && !canSwitchToEpoch(state, current)) {
     throw new QuorateError(
       'node-busy',
       `while this command was running, another process on ${node.name} approved key shares newer than key share epoch ${epoch}`,

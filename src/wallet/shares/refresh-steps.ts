@@ -15,6 +15,7 @@ import {
   buildShareCommitRecord,
   type ShareEpochState,
   isShareLost,
+  isWalletRetired,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
@@ -40,6 +41,9 @@ import {
 import { renumberStagedShare } from './stage-new-share.ts';
 import { parseNodeStatement, serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { assertSameWalletKey } from './wallet-public-key-check.ts';
+import { getLatestNodeSet } from './node-sets.ts';
+import { destroyRetiredWallet } from './retire-wallet.ts';
+import { assertRecordFitsFiles } from './record-size.ts';
 
 /*
  * The steps of one node towards the next epoch. Two invariants hold through lost messages, kills and repetitions.
@@ -82,15 +86,18 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
   return node.state.exclusively(async () => {
     const { state, view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
+    if (current !== undefined && isWalletRetired(view)) {
+      const isDestroyed = await destroyRetiredWallet(wallet, node, state, view, current);
+      return isDestroyed ? { did: 'retired', epoch: current.epoch } : { did: 'nothing', waitsFor: undefined };
+    }
     const switchResult = current && (await switchToCommittedEpoch(wallet, node, state, current));
     if (switchResult !== undefined) return switchResult;
     const movedToEpoch = await renumberStagedShare(wallet, node, state, view);
     if (movedToEpoch !== undefined) return { did: 'staged', epoch: movedToEpoch };
     const abandoned = await discardFailedShareRefreshes(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
-    if (current !== undefined && (await retireOldShares(wallet, node, view, current))) {
-      return { did: 'retired', epoch: current.previous };
-    }
+    const retired = current && (await retireOldShares(wallet, node, view, current));
+    if (retired !== undefined) return { did: 'retired', epoch: retired };
     // Sign before running the backup and the verifier, so that their failure cannot block leaving a bad epoch.
     const next = await signNextEpoch(wallet, node, await requireNodeState(node), view);
     if (current === undefined || next.did !== 'nothing' || isRevertInProgress(view)) return next;
@@ -112,6 +119,11 @@ async function switchToCommittedEpoch(
   current: ShareEpochState,
 ): Promise<RefreshStepResult | undefined> {
   const { epoch } = current;
+  if (!current.members.includes(node.name)) {
+    // A node that is joining or leaving only follows the wallet.
+    await saveCommittedShareEpoch(node, current);
+    return undefined;
+  }
   const lossError = await findShareLossError(wallet, node, current);
   const isAcknowledged = current.acknowledged.has(node.name);
   if (lossError !== undefined && !isAcknowledged && state.committed < epoch) {
@@ -121,7 +133,7 @@ async function switchToCommittedEpoch(
   }
   // Save even if this node has already acknowledged: its disk may have been lost or restored since then, and with
   // outdated local state it could not take part in a later epoch.
-  await saveCommittedShareEpoch(wallet, node, current);
+  await saveCommittedShareEpoch(node, current);
   if (await reportShareLostOrRestored(wallet, node, current, lossError === undefined)) {
     return { did: lossError === undefined ? 'found' : 'lost', epoch };
   }
@@ -137,8 +149,9 @@ async function signNextEpoch(
   walletState: WalletState,
 ): Promise<RefreshStepResult> {
   const current = walletState.epochs.get(walletState.committed);
-  const names = [...wallet.nodes.keys()];
-  if (current !== undefined && !names.every((name) => current.acknowledged.has(name) || isShareLost(current, name))) {
+  // A leaving node is not awaited: it may be the reason for the resharing.
+  const staying = current?.members.filter((name) => getLatestNodeSet(wallet).nodes.includes(name)) ?? [];
+  if (current !== undefined && !staying.every((name) => current.acknowledged.has(name) || isShareLost(current, name))) {
     return { did: 'nothing', waitsFor: 'acknowledgements' };
   }
   const [next] = [...walletState.epochs.values()]
@@ -189,8 +202,12 @@ async function signCommit(
       hint: `This key share epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
     });
   }
-  await assertSameWalletKey(wallet, walletState, await readVerifiedShareHeader(wallet, node, next));
+  const header = await readVerifiedShareHeader(wallet, node, next);
+  await assertSameWalletKey(wallet, walletState, header);
   await verifyStoredShare(wallet, node, next);
+  assertRecordFitsFiles(wallet, next);
+  // A revert is exempt, so that a broken backup cannot keep the nodes at shares that do not work.
+  if (header.from === undefined) await node.checkBackup?.(state.committed);
   await node.state.write({ ...state, decided: { epoch, decision } });
   await publishShareStatusStatement(node, 'commit', text);
 }
@@ -220,10 +237,10 @@ export function findPendingRefreshPhase(
   walletState: WalletState,
   current: ShareEpochState,
 ): PendingShareRefreshPhase | undefined {
-  if (!isAcknowledgedByAllNodes(wallet, current)) return 'acknowledgements';
-  if (listNodesWithLostShare(wallet, current).length > 0) return undefined;
+  if (!isAcknowledgedByAllNodes(current)) return 'acknowledgements';
+  if (listNodesWithLostShare(current).length > 0) return undefined;
   if (listNodesWithoutBackup(wallet, current).length > 0) return 'backups';
-  const isPending = listUnconfirmedNodes(wallet, walletState, current).length > 0;
+  const isPending = listUnconfirmedNodes(walletState, current).length > 0;
   const hasBegun = current.confirmed.size > 0 || canConfirmRefreshAutomatically(wallet, current);
   return isPending && hasBegun ? 'confirmations' : undefined;
 }

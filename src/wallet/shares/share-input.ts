@@ -25,6 +25,7 @@ export interface KeyShareJsonInput {
   readonly commitment: readonly string[] | undefined;
   readonly run: string | undefined;
   readonly epoch: number | undefined;
+  readonly chainCode: string | undefined;
 }
 
 type ErrorFactory = (problem: string) => QuorateError;
@@ -73,7 +74,13 @@ export function parseMpcRunId(value: unknown, createError = usageError): string 
   throw createError('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
-const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
+export function parseChainCode(value: unknown, createError = usageError): string {
+  const hex = typeof value === 'string' ? normaliseHex(value) : undefined;
+  if (hex?.length === 64) return hex;
+  throw createError(`${createError === usageError ? 'chain-code' : 'chainCode'} must have 32 bytes, in hexadecimal`);
+}
+
+const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch', 'chainCode'];
 
 /** @throws QuorateError `share-invalid`. */
 export function parseKeyShareJson(text: string): KeyShareJsonInput {
@@ -91,6 +98,7 @@ export function parseKeyShareJson(text: string): KeyShareJsonInput {
     index: optional('index', parseShareIndex),
     commitment: optional('commitment', parseCommitment),
     run: optional('run', parseMpcRunId),
+    chainCode: optional('chainCode', parseChainCode),
     epoch: optional('epoch', (value) => {
       if (v.is(epochSchema, value)) return value;
       throw documentError('epoch (the key share version) must be a positive integer');

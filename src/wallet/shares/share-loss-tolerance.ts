@@ -3,6 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { getLatestBackup, type LatestBackup } from './backup-reports.ts';
 import type { MpcNodeLocation } from './node-locations.ts';
 import { type ShareEpochState, isShareLost, type Wallet } from './share-version-state.ts';
+import { getLatestNodeSet } from './node-sets.ts';
 
 /** Whether the wallet could still sign after any single loss of this kind. */
 export interface WalletLossTolerance {
@@ -50,7 +51,10 @@ export function assessLossTolerance(
   locations: readonly MpcNodeLocation[],
   options: LossToleranceOptions,
 ): WalletLossTolerance[] {
-  const events = listLossEvents(wallet, locations);
+  const events = listLossEvents(
+    wallet,
+    locations.filter(({ node }) => current.members.includes(node)),
+  );
   return (['disk', 'hsm', 'cluster', 'region'] as const).map((loss): WalletLossTolerance => {
     const outcomes = events.filter((one) => one.loss === loss).map((one) => assessEvent(wallet, current, one, options));
     if (outcomes.length === 0)
@@ -103,16 +107,16 @@ function assessEvent(
   options: LossToleranceOptions,
 ): WalletLossTolerance {
   const { loss } = event;
-  const outcomes = [...wallet.nodes.keys()].sort().map((node) => assessNode(wallet, current, event, node, options));
+  const outcomes = current.members.map((node) => assessNode(wallet, current, event, node, options));
   const survivors = outcomes.filter((one) => one.survives === 'yes');
   const restored = survivors.filter(({ readBack }) => readBack !== undefined);
-  if (survivors.length - restored.length >= wallet.threshold)
+  if (survivors.length - restored.length >= current.threshold)
     return { ...describeSurvival(loss, undefined), restoredNodes: [] };
-  if (survivors.length >= wallet.threshold)
+  if (survivors.length >= current.threshold)
     return { ...describeSurvival(loss, findOldestReadBack(restored)), restoredNodes: restored.map(({ node }) => node) };
   const others = outcomes.filter((one) => one.survives !== 'yes');
   const unknownCount = others.filter(({ survives }) => survives === 'unknown').length;
-  const survives = survivors.length + unknownCount >= wallet.threshold ? 'unknown' : 'no';
+  const survives = survivors.length + unknownCount >= current.threshold ? 'unknown' : 'no';
   const causes = others.filter((one) => one.survives === survives);
   const [cause] = causes;
   const affected = causes.filter(({ reason }) => reason('') === cause?.reason('')).map(({ node }) => node);
@@ -190,8 +194,9 @@ function describeSurvival(
 
 /** Returns a warning if one loss can destroy the wallet: it has no spare node, and not all nodes have backups. */
 export function getNoRedundancyWarning(wallet: Wallet): string | undefined {
-  const nodesWithoutBackup = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
-  if (wallet.nodes.size > wallet.threshold || nodesWithoutBackup.length === 0) return undefined;
+  const { nodes, threshold } = getLatestNodeSet(wallet);
+  const nodesWithoutBackup = nodes.filter((node) => wallet.backups?.has(node) !== true);
+  if (nodes.length > threshold || nodesWithoutBackup.length === 0) return undefined;
   return (
     `${wallet.name} needs all its nodes to sign, and has no backup of ${nodesWithoutBackup.join(', ')}: losing one disk, HSM or cluster loses the wallet's key ` +
     'permanently. Give each node a backup in quorate.yaml, or accept the risk with "backup: none" in the wallet.'

@@ -11,6 +11,7 @@ import {
   type WalletState,
 } from './share-version-state.ts';
 import { publishShareStatusStatement } from './node-state.ts';
+import { findLastMemberEpoch } from './node-sets.ts';
 import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 
@@ -25,27 +26,44 @@ export function computeTestSignatureChallenge({ commit = '' }: ShareEpochState):
 
 /** Returns the nodes that must have a backup of the epoch, but have reported none, or could not read it. */
 export function listNodesWithoutBackup(wallet: Wallet, epoch: ShareEpochState): string[] {
-  return [...(wallet.backups?.keys() ?? [])].filter((node) => !hasReportedBackup(wallet, epoch, node)).sort();
+  return epoch.members.filter((node) => wallet.backups?.has(node) === true && !hasReportedBackup(wallet, epoch, node));
 }
 
-export function listNodesWithLostShare(wallet: Wallet, epoch: ShareEpochState): string[] {
-  return [...wallet.nodes.keys()].filter((node) => isShareLost(epoch, node)).sort();
+export function listNodesWithLostShare(epoch: ShareEpochState): string[] {
+  return epoch.members.filter((node) => isShareLost(epoch, node));
 }
 
-/** Returns the nodes that have not retired the epoch before `current`. */
+/**
+ * Returns the epoch that a node's `retired` statement names once it has destroyed its shares before `current`;
+ * undefined if it never had one. A node can sign only for the epochs of its own sets.
+ */
+export function findEpochToRetire(wallet: Wallet, current: ShareEpochState, node: string): number | undefined {
+  const { epoch, previous, members } = current;
+  if (previous === 0) return undefined;
+  if (!members.includes(node)) return findLastMemberEpoch(wallet, node, epoch);
+  const lastEpoch = findLastMemberEpoch(wallet, node, previous);
+  return lastEpoch === undefined ? undefined : Math.min(previous, lastEpoch);
+}
+
+/** Returns the nodes that have not retired their epochs before `current`, including those that are leaving. */
 export function listNodesKeepingPreviousShare(
   wallet: Wallet,
-  walletState: WalletState,
+  { epochs }: WalletState,
   current: ShareEpochState,
 ): string[] {
-  const { previous } = current;
-  const retired = walletState.epochs.get(previous)?.retired;
-  return previous === 0 ? [] : [...wallet.nodes.keys()].filter((node) => retired?.has(node) !== true).sort();
+  return [...wallet.nodes.keys()].sort().filter((node) => {
+    const epoch = findEpochToRetire(wallet, current, node);
+    return epoch !== undefined && epochs.get(epoch)?.retired.has(node) !== true;
+  });
 }
 
 /** Returns the nodes whose confirmation is missing. A node that has retired the previous epoch needs none. */
-export function listUnconfirmedNodes(wallet: Wallet, walletState: WalletState, current: ShareEpochState): string[] {
-  return listNodesKeepingPreviousShare(wallet, walletState, current).filter((node) => !current.confirmed.has(node));
+export function listUnconfirmedNodes(
+  { epochs }: WalletState,
+  { members, previous, confirmed }: ShareEpochState,
+): string[] {
+  if (previous === 0) return [];
+  return members.filter((node) => !confirmed.has(node) && epochs.get(previous)?.retired.has(node) !== true);
 }
 
 /** Reports whether a node has staged an earlier epoch's share again. The other nodes then need their earlier shares. */
@@ -61,7 +79,9 @@ export function isRevertInProgress({ epochs, committed }: WalletState): boolean 
 /** Reports whether the nodes can confirm the epoch without an operator. */
 export function canConfirmRefreshAutomatically(wallet: Wallet, epoch: ShareEpochState): boolean {
   const [first] = epoch.staged.values();
-  return isVerifiableScheme(first?.header.scheme ?? '') || wallet.verifier?.readsShare === true;
+  return (
+    wallet.kind === 'keyring' || isVerifiableScheme(first?.header.scheme ?? '') || wallet.verifier?.readsShare === true
+  );
 }
 
 /**

@@ -1,13 +1,15 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { sha256OfText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
-import type { PinnedSigningKey } from './signing.ts';
+import { getLatestNodeSet, getNodeSet, type WalletMembership } from './node-sets.ts';
 import {
   epochSchema,
   statementHashSchema,
   isStatementSignedWithKey,
   walletOrNodeNameSchema,
   parseSignedNodeStatement,
+  plainText,
+  timestampSchema,
   type SignedNodeStatement,
   signedNodeStatementSchema,
 } from './sign-and-parse-status-statement.ts';
@@ -51,19 +53,27 @@ export const OLD_SHARES_RETIRED_STATEMENT_FORMAT = {
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
-const plainText = (length: number): v.GenericSchema<string> =>
-  v.pipe(v.string(), v.minLength(1), v.maxLength(length), v.regex(/^[^\p{C}\u2028\u2029]*$/u));
-export const manualConfirmationSchema = v.strictObject({
-  type: v.literal('decision'),
-  by: plainText(80),
-  reason: plainText(400),
-  time: v.pipe(v.string(), v.isoTimestamp()),
-});
+/** A person's signed decision. */
+export const decisionSchema = v.strictObject({ by: plainText(80), reason: plainText(400), time: timestampSchema });
+export type Decision = v.InferOutput<typeof decisionSchema>;
+const manualConfirmationSchema = v.strictObject({ type: v.literal('decision'), ...decisionSchema.entries });
+
+/** States that a person on this node has decided to retire the wallet for good. A later epoch withdraws the decision. */
+export const WALLET_CLOSED_STATEMENT_FORMAT = {
+  format: 'quorate-closed/1',
+  schema: v.strictObject({
+    wallet: walletOrNodeNameSchema,
+    epoch: epochSchema,
+    commit: statementHashSchema,
+    ...decisionSchema.entries,
+  }),
+} as const;
 
 /** Evidence that an epoch's shares are consistent, and belong to the wallet's key. */
 const evidenceSchema = v.variant('type', [
   v.strictObject({ type: v.literal('commitment') }),
   v.strictObject({ type: v.literal('verifier') }),
+  v.strictObject({ type: v.literal('keyring') }),
   v.strictObject({
     type: v.literal('signature'),
     algorithm: v.picklist(['ed25519', 'ecdsa', 'bip340']),
@@ -104,7 +114,6 @@ export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
 } as const;
 export type UndatedBackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT.schema>;
 
-const timestampSchema = v.pipe(v.string(), v.isoTimestamp());
 /** The first fields of a statement that a later one supersedes: see `isLaterStatement`. */
 const renewableEntries = {
   wallet: walletOrNodeNameSchema,
@@ -163,6 +172,7 @@ export const SHARE_STATUS_STATEMENT_FORMATS = {
   'read-back': BACKUP_READ_BACK_STATEMENT_FORMAT,
   'trial-restore': TRIAL_RESTORE_STATEMENT_FORMAT,
   'readable': SHARE_IS_READABLE_STATEMENT_FORMAT,
+  'closed': WALLET_CLOSED_STATEMENT_FORMAT,
 };
 export type ShareStatusStatementType = keyof typeof SHARE_STATUS_STATEMENT_FORMATS;
 
@@ -174,14 +184,8 @@ export const publishedShareStatusStatementSchema = v.strictObject({
 export type PublishedShareStatusStatement = v.InferOutput<typeof publishedShareStatusStatementSchema>;
 
 /** A wallet's pinned settings: its nodes and their keys, and its threshold. */
-export interface Wallet {
+export interface Wallet extends WalletMembership {
   readonly name: string;
-  readonly threshold: number;
-  /** The nodes' signing keys, by name. */
-  readonly nodes: ReadonlyMap<string, PinnedSigningKey>;
-  readonly formerKeys?: readonly FormerSigningKey[];
-  /** The nodes that must have a backup, each with the hash of its custodians if this machine knows them. */
-  readonly backups?: ReadonlyMap<string, string | undefined>;
   /** The hashes of the backup copies that quorate.yaml lists, by node, if this machine has that file. */
   readonly listedCopies?: ReadonlyMap<string, readonly string[]>;
   /** The key that owns the funds, in hexadecimal, if it is pinned. */
@@ -189,16 +193,9 @@ export interface Wallet {
   readonly verifier?: { readonly program: string; readonly readsShare: boolean };
 }
 
-/** A replaced signing key. It remains valid for statements about epochs up to `lastEpoch`. */
-export interface FormerSigningKey {
-  readonly node: string;
-  readonly key: PinnedSigningKey;
-  readonly lastEpoch: number;
-}
-
-/** Reports whether the statement's node signed it with a key that is valid for the epoch. */
+/** Reports whether the statement's node holds a share of the epoch, and signed with a key that is valid for it. */
 export function isSignedByNode(wallet: Wallet, format: string, signed: SignedNodeStatement, epoch: number): boolean {
-  if (!wallet.nodes.has(signed.node)) return false;
+  if (!getNodeSet(wallet, epoch).nodes.includes(signed.node)) return false;
   return (
     isStatementSignedWithKey(format, signed, wallet.nodes.get(signed.node)) ||
     (wallet.formerKeys ?? []).some(
@@ -226,6 +223,11 @@ export function suggestRaisingLastEpoch(wallet: Wallet, findEpoch: (wallet: Wall
 
 export interface ShareEpochState {
   readonly epoch: number;
+  /** The nodes that hold the epoch's shares, in alphabetical order. "All nodes" of an epoch means these. */
+  readonly members: readonly string[];
+  readonly threshold: number;
+  /** Whether a resharing has since given new epochs to another set of nodes. */
+  readonly hasFormerMembers: boolean;
   readonly staged: ReadonlyMap<string, { readonly header: ShareHeader; readonly envelope: string }>;
   /** The commit records that each node signed, as texts. An honest node signs one. */
   readonly votes: ReadonlyMap<string, ReadonlySet<string>>;
@@ -233,6 +235,8 @@ export interface ShareEpochState {
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
   readonly confirmed: ReadonlyMap<string, ShareValidityEvidence>;
+  /** The decisions to retire the wallet, by node. */
+  readonly closed: ReadonlyMap<string, Decision>;
   readonly backups: ReadonlyMap<string, readonly UndatedBackupReport[]>;
   /** Each node's latest dated backup report. */
   readonly readBacks: ReadonlyMap<string, DatedBackupReport>;
@@ -356,8 +360,14 @@ function isLaterStatement(a: RenewableStatement, b: RenewableStatement): boolean
 }
 
 /** Reports whether every node has acknowledged the commit record. */
-export function isAcknowledgedByAllNodes(wallet: Wallet, epoch: ShareEpochState): boolean {
-  return [...wallet.nodes.keys()].every((name) => epoch.acknowledged.has(name));
+export function isAcknowledgedByAllNodes({ members, acknowledged }: ShareEpochState): boolean {
+  return members.every((name) => acknowledged.has(name));
+}
+
+/** Reports whether a threshold of the committed epoch's nodes has decided to retire the wallet. */
+export function isWalletRetired({ epochs, committed }: WalletState): boolean {
+  const current = epochs.get(committed);
+  return current !== undefined && current.closed.size >= current.threshold;
 }
 
 /** Returns true if a node has reported that it cannot read its share of the epoch. */
@@ -365,9 +375,12 @@ export function isShareLost({ readable }: ShareEpochState, node: string): boolea
   return readable.get(node)?.readable === false;
 }
 
-/** Reports whether an uncommitted epoch has failed: a node abandoned it, or signed contradictory statements. */
-export function hasRefreshFailed({ commit, abandoned, contradicted }: ShareEpochState): boolean {
-  return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
+/**
+ * Reports whether an uncommitted epoch has failed: a node abandoned it or signed contradictory statements, or a
+ * resharing has replaced its nodes, one of which may never answer again.
+ */
+export function hasRefreshFailed({ commit, abandoned, contradicted, hasFormerMembers }: ShareEpochState): boolean {
+  return commit === undefined && (abandoned.size > 0 || contradicted.size > 0 || hasFormerMembers);
 }
 
 /** Serialises the header fields that all shares of one epoch have in common, for comparison. */
@@ -378,12 +391,14 @@ export function serialiseCommonShareFields({
   commitment,
   run,
   from,
+  chainCode,
+  versions,
 }: Omit<ShareHeader, 'hash'>): string {
-  return JSON.stringify([previous, scheme, threshold, commitment, run, from]);
+  return JSON.stringify([previous, scheme, threshold, commitment, run, from, chainCode, versions]);
 }
 
-export function createEmptyShareEpochState(epoch: number): ShareEpochState {
-  return newDraft(epoch);
+export function createEmptyShareEpochState(wallet: Wallet, epoch: number): ShareEpochState {
+  return newDraft(wallet, epoch);
 }
 
 /**
@@ -396,8 +411,7 @@ export function buildShareCommitRecord(
   wallet: Wallet,
   epochState: ShareEpochState,
 ): v.InferOutput<typeof NEW_SHARES_COMMIT_STATEMENT_FORMAT.schema> | undefined {
-  const names = [...wallet.nodes.keys()].sort();
-  const staged = names.map((node) => ({ node, found: epochState.staged.get(node) }));
+  const staged = epochState.members.map((node) => ({ node, found: epochState.staged.get(node) }));
   const [first] = staged;
   const [contradictingNode] = epochState.contradicted;
   if (epochState.commit === undefined && contradictingNode !== undefined) {
@@ -422,11 +436,11 @@ export function buildShareCommitRecord(
         hint,
       );
     }
-    if (found.header.threshold !== wallet.threshold) {
+    if (found.header.threshold !== epochState.threshold) {
       throw epochConflictError(
         wallet,
         epochState.epoch,
-        `${node} stored a share with threshold ${found.header.threshold}, but the wallet's threshold is ${wallet.threshold}`,
+        `${node} stored a share with threshold ${found.header.threshold}, but the wallet's threshold is ${epochState.threshold}`,
         'The key shares in use are unchanged. Set the same, correct threshold on every machine. If the share has the wrong threshold, run the MPC protocol again on all nodes, and store the result with quorate shares put without --epoch.',
       );
     }
@@ -459,6 +473,7 @@ interface Draft extends ShareEpochState {
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
   readonly confirmed: Map<string, ShareValidityEvidence>;
+  readonly closed: Map<string, Decision>;
   readonly backups: Map<string, UndatedBackupReport[]>;
   readonly readBacks: Map<string, DatedBackupReport>;
   readonly trials: Map<string, TrialRestoreReport[]>;
@@ -472,9 +487,14 @@ interface Draft extends ShareEpochState {
   previous: number;
 }
 
-function newDraft(epoch: number): Draft {
+function newDraft(wallet: Wallet, epoch: number): Draft {
+  const { nodes, threshold } = getNodeSet(wallet, epoch);
   return {
     epoch,
+    members: nodes,
+    threshold,
+    hasFormerMembers: epoch < getLatestNodeSet(wallet).firstEpoch,
+    closed: new Map(),
     previous: 0,
     staged: new Map(),
     votes: new Map(),
@@ -512,7 +532,7 @@ function addVerifiedStatement(
 ): boolean {
   const epoch = verifyStatementAndGetShareEpoch(wallet, statement);
   if (epoch === undefined) return false;
-  const draft = epochs.get(epoch) ?? newDraft(epoch);
+  const draft = epochs.get(epoch) ?? newDraft(wallet, epoch);
   epochs.set(epoch, draft);
   applyStatement(statement, draft);
   if (statement.kind === 'staged' || statement.kind === 'commit') draft.record.push(statement);
@@ -563,6 +583,11 @@ function applyStatement(statement: PublishedShareStatusStatement, draft: Draft):
       draft.pending.push({ commit, apply });
       return;
     }
+    case 'closed': {
+      const { commit, by, reason, time } = parseSignedNodeStatement(WALLET_CLOSED_STATEMENT_FORMAT, statement);
+      draft.pending.push({ commit, apply: () => draft.closed.set(node, { by, reason, time }) });
+      return;
+    }
     case 'backed-up': {
       const report = parseSignedNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, statement);
       const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
@@ -595,7 +620,7 @@ function applyStatement(statement: PublishedShareStatusStatement, draft: Draft):
 }
 
 function finaliseEpoch(wallet: Wallet, draft: Draft): void {
-  const nodes = [...wallet.nodes.keys()].sort();
+  const nodes = draft.members;
   const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
   const unanimousVotes = [...votes.values()].filter((one) => {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;

@@ -15,6 +15,10 @@ export function isWalletName(text: string): boolean {
 export const epochSchema = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(2 ** 32 - 1));
 /** SHA-256 in lower-case hexadecimal. */
 export const statementHashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
+export const timestampSchema = v.pipe(v.string(), v.isoTimestamp());
+/** One line that a person typed. */
+export const plainText = (length: number): v.GenericSchema<string> =>
+  v.pipe(v.string(), v.minLength(1), v.maxLength(length), v.regex(/^[^\p{C}\u2028\u2029]*$/u));
 /** The largest share in base64, with room for its salt and tag. */
 const MAX_BASE64_CHARACTERS = 6 << 20;
 export const base64Schema = v.pipe(v.string(), v.maxLength(MAX_BASE64_CHARACTERS), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));

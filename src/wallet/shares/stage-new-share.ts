@@ -13,11 +13,13 @@ import {
   serialiseCommonShareFields,
   createEmptyShareEpochState,
   hasRefreshFailed,
+  type ShareEpochState,
   SHARE_STAGED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import {
+  assertWalletInUse,
   shareRefreshConflictError,
   publishShareStatusStatement,
   readNodeWalletState,
@@ -25,6 +27,7 @@ import {
   requireNodeState,
 } from './node-state.ts';
 import {
+  destroyShareVersion,
   findShareLossError,
   listStoredShareVersions,
   readEncryptedNodeShare,
@@ -35,16 +38,20 @@ import {
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { listNodesWithLostShare } from './share-retirement-checks.ts';
 import { signNodeStatement, serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
-import { assertSameWalletKey } from './wallet-public-key-check.ts';
+import { assertSameWalletKey, findCommittedChainCode } from './wallet-public-key-check.ts';
+import { describeNodeSet, getLatestNodeSet, getNodeSet, isSameNodeSet } from './node-sets.ts';
+import { assertNodesMatchStoredShares } from './stored-node-set.ts';
 
 /** A new share for a node to stage: to store and announce before its epoch is committed. */
-export interface NewKeyShare extends Pick<ShareHeader, 'scheme' | 'index'> {
+export interface NewKeyShare extends Pick<ShareHeader, 'scheme' | 'index' | 'versions'> {
   readonly share: Uint8Array;
   readonly commitment: readonly string[];
   /** Default: the open epoch of the same run, or else the next free number. */
   readonly epoch?: number | undefined;
   readonly run?: string | undefined;
   readonly from?: number | undefined;
+  /** Default: the committed epoch's. */
+  readonly chainCode?: string | undefined;
 }
 
 interface Staging {
@@ -64,7 +71,7 @@ export const MAX_STORED_SHARE_VERSIONS = 64;
  * store does.
  */
 export function stageShare(wallet: Wallet, node: MpcNode, newShare: NewKeyShare): Promise<Staging> {
-  return node.state.exclusively(() => stageLocked(wallet, node, newShare));
+  return node.state.exclusively(() => stageShareUnderLock(wallet, node, newShare));
 }
 
 /**
@@ -94,7 +101,7 @@ export function prepareShareRevert(wallet: Wallet, node: MpcNode, from: number, 
       });
     }
     return withDecryptedShare(wallet, node, from, (decrypted) =>
-      stageLocked(wallet, node, { ...buildShareForRollback(decrypted), epoch }),
+      stageShareUnderLock(wallet, node, { ...buildShareForRollback(decrypted), epoch }),
     );
   });
 }
@@ -142,24 +149,39 @@ export async function renumberStagedShare(
 
 /** Returns an earlier epoch's share in the form needed to stage it again. */
 export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): NewKeyShare {
-  const { scheme, index, commitment, run } = header;
+  const { scheme, index, commitment, run, chainCode, versions } = header;
   // An epoch created by a revert has the same shares as its source. Name the source, so that nodes can use either.
-  return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
+  return {
+    share,
+    scheme,
+    index,
+    commitment,
+    run,
+    chainCode,
+    ...omitUndefined({ versions }),
+    from: header.from ?? header.epoch,
+  };
 }
 
-async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare): Promise<Staging> {
+/** Like `stageShare`, for a caller that holds the node's lock. */
+export async function stageShareUnderLock(wallet: Wallet, node: MpcNode, newShare: NewKeyShare): Promise<Staging> {
   assertShareSize(newShare.share);
   const { state: localState, view } = await readNodeWalletState(wallet, node);
+  assertWalletInUse(wallet, view);
+  assertCanHoldNewEpoch(wallet, node, view);
+  const { run, from, versions } = newShare;
+  if (from !== undefined) assertCanRevertTo(wallet, from);
+  const chainCode = newShare.chainCode ?? (from === undefined ? findCommittedChainCode(view, node.name) : undefined);
   const buildHeader = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
     wallet: wallet.name,
     node: node.name,
     epoch,
     previous,
     scheme: newShare.scheme,
-    threshold: wallet.threshold,
+    threshold: getLatestNodeSet(wallet).threshold,
     index: newShare.index,
     commitment: [...newShare.commitment],
-    ...omitUndefined({ run: newShare.run, from: newShare.from }),
+    ...omitUndefined({ run, from, chainCode, versions }),
   });
   const commitment = await verifyShareCommitment(buildHeader(1), newShare.share);
   const isStored = async (epoch: number): Promise<boolean> =>
@@ -169,9 +191,14 @@ async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare)
     );
   const current = view.epochs.get(view.committed);
   // If a node has lost its share of a committed revert, the same revert again is a repair and not a retry.
-  const isRepair =
-    newShare.from !== undefined && current !== undefined && listNodesWithLostShare(wallet, current).length > 0;
-  if (newShare.epoch === undefined && view.committed > 0 && !isRepair && (await isStored(view.committed))) {
+  const isRepair = newShare.from !== undefined && current !== undefined && listNodesWithLostShare(current).length > 0;
+  if (
+    newShare.epoch === undefined &&
+    current !== undefined &&
+    !isRepair &&
+    !isForOtherNodes(wallet, current) &&
+    (await isStored(view.committed))
+  ) {
     return { epoch: view.committed, commitment, isAcceptedByVerifier: false };
   }
   const epoch = newShare.epoch ?? (await chooseEpoch(wallet, node, localState, view, buildHeader, isStored));
@@ -186,6 +213,47 @@ async function stageLocked(wallet: Wallet, node: MpcNode, newShare: NewKeyShare)
   // Abandon only after storing, so that a node that sees the abandonment also sees the epoch to move its share to.
   if (newShare.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);
   return { epoch, commitment, isAcceptedByVerifier: verify !== undefined };
+}
+
+/** @throws QuorateError `epoch-conflict`, `epoch-uncommitted`. */
+function assertCanHoldNewEpoch(wallet: Wallet, node: MpcNode, walletState: WalletState): void {
+  assertNodesMatchStoredShares(wallet, walletState);
+  if (!getLatestNodeSet(wallet).nodes.includes(node.name)) {
+    throw new QuorateError(
+      'epoch-conflict',
+      `${node.name} is not among the nodes that hold new shares of ${wallet.name}`,
+      {
+        hint: 'A leaving node stores no new share. To add this node, have an operator run quorate shares reshare.',
+      },
+    );
+  }
+  // Otherwise a joining node could not compare the new share with the wallet's key.
+  if (getLatestNodeSet(wallet).firstEpoch > 1 && walletState.committed === 0) {
+    throw new QuorateError(
+      'epoch-uncommitted',
+      `${node.name}'s KV store has no record of the key shares that are being reshared`,
+      {
+        hint: `Have an operator run quorate shares refresh ${wallet.name}, and run the MPC protocol again.`,
+      },
+    );
+  }
+}
+
+/** Earlier shares keep their threshold, and a node that had none cannot take part. */
+function assertCanRevertTo(wallet: Wallet, epoch: number): void {
+  const [earlier, latest] = [getNodeSet(wallet, epoch), getLatestNodeSet(wallet)];
+  if (earlier.threshold === latest.threshold && latest.nodes.every((node) => earlier.nodes.includes(node))) return;
+  throw new QuorateError(
+    'epoch-conflict',
+    `the shares of epoch ${epoch} of ${wallet.name} belong to ${describeNodeSet(earlier)}`,
+    {
+      hint: `First have an operator go back to these nodes, and distribute quorate.yaml: quorate shares reshare ${wallet.name} --nodes ${earlier.nodes.join()} --threshold ${earlier.threshold}`,
+    },
+  );
+}
+
+function isForOtherNodes(wallet: Wallet, { members, threshold }: ShareEpochState): boolean {
+  return !isSameNodeSet(getLatestNodeSet(wallet), { nodes: members, threshold });
 }
 
 /** Chooses an epoch without coordination between nodes: the open epoch of the same run, or else the next number. */
@@ -209,7 +277,7 @@ async function chooseEpoch(
     .filter((one) => one >= lowestEpoch)
     .sort((a, b) => a - b);
   for (const epoch of candidateEpochs) {
-    const epochState = walletState.epochs.get(epoch) ?? createEmptyShareEpochState(epoch);
+    const epochState = walletState.epochs.get(epoch) ?? createEmptyShareEpochState(wallet, epoch);
     const commonFields = serialiseCommonShareFields(buildHeader(epoch));
     if (
       hasRefreshFailed(epochState) ||
@@ -222,8 +290,10 @@ async function chooseEpoch(
   return Math.max(lowestEpoch - 1, decided?.epoch ?? 0, ...candidateEpochs, ...storedEpochs) + 1;
 }
 
-function lastFormerEpoch({ formerKeys = [] }: Wallet): number {
-  return Math.max(0, ...formerKeys.map(({ lastEpoch }) => lastEpoch));
+/** Returns the last epoch for which a replaced key or a replaced set of nodes can still sign. */
+export function lastFormerEpoch(wallet: Wallet): number {
+  const { formerKeys = [] } = wallet;
+  return Math.max(getLatestNodeSet(wallet).firstEpoch - 1, ...formerKeys.map(({ lastEpoch }) => lastEpoch));
 }
 
 async function assertStageable(
@@ -256,13 +326,13 @@ async function assertStageable(
     throw shareRefreshConflictError(
       wallet,
       epoch,
-      `new key shares must not use an epoch for which a replaced signing key is still accepted; use an epoch above ${lastFormerEpoch(wallet)}`,
+      `new key shares must not use an epoch for which a replaced signing key or set of nodes is still accepted; use an epoch above ${lastFormerEpoch(wallet)}`,
     );
   }
   if ((state.decided?.epoch ?? 0) > epoch)
     throw shareRefreshConflictError(wallet, epoch, 'a share refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
-  if (isAbandoned || hasRefreshFailed(walletState.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) {
+  if (isAbandoned || hasRefreshFailed(walletState.epochs.get(epoch) ?? createEmptyShareEpochState(wallet, epoch))) {
     throw shareRefreshConflictError(
       wallet,
       epoch,
@@ -282,8 +352,8 @@ async function leaveLostEpoch(
 ): Promise<void> {
   const current = walletState.epochs.get(walletState.committed);
   if (current === undefined || walletState.committed <= state.committed) return;
-  await reportShareLostOrRestored(wallet, node, current, false);
-  await saveCommittedShareEpoch(wallet, node, current);
+  if (current.members.includes(node.name)) await reportShareLostOrRestored(wallet, node, current, false);
+  await saveCommittedShareEpoch(node, current);
 }
 
 function assertNoOpenVote(
@@ -344,7 +414,7 @@ async function storeShare(
         'this node has already reported storing a share for this key share epoch, but that share is missing from the KV store; use the next epoch number',
       );
     }
-    await assertBelowEpochLimit(wallet, node, header);
+    await makeRoomForEpoch(wallet, node, walletState, header);
     const text = await encryptShareEnvelope(share, header, await node.keys.make(epoch));
     await node.store.addEnvelope(
       epoch,
@@ -364,13 +434,23 @@ async function storeShare(
   await publishShareStatusStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
 }
 
-/** Enforces the limit on stored epochs. A revert is exempt: it is how a store full of bad epochs recovers. */
-async function assertBelowEpochLimit(
+/**
+ * Enforces the limit on stored epochs, at which the oldest abandoned share gives way. A revert is exempt: it is how a
+ * store full of bad epochs recovers.
+ */
+async function makeRoomForEpoch(
   wallet: Wallet,
   node: MpcNode,
+  { epochs, committed }: WalletState,
   { from }: Omit<ShareHeader, 'hash'>,
 ): Promise<void> {
-  if (from !== undefined || (await node.store.headers()).length < MAX_STORED_SHARE_VERSIONS) return;
+  const stored = await node.store.headers();
+  if (from !== undefined || stored.length < MAX_STORED_SHARE_VERSIONS) return;
+  const abandoned = stored.find(({ epoch }) => {
+    const one = epochs.get(epoch);
+    return epoch > committed && one?.abandoned.has(node.name) === true && !one.votes.has(node.name);
+  });
+  if (abandoned !== undefined) return destroyShareVersion(node, abandoned.epoch);
   throw new QuorateError(
     'epoch-conflict',
     `${wallet.name}: the KV store has reached its limit of ${MAX_STORED_SHARE_VERSIONS} key share epochs`,

@@ -12,11 +12,15 @@ import {
   type ShareValidityEvidence,
   hasRefreshFailed,
   isShareLost,
+  isWalletRetired,
   type Wallet,
   type WalletState,
 } from './share-version-state.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
 import type { NodeKvStoreAnomalies } from './sync-share-status-statements.ts';
+import { describeNodeSet, getLatestNodeSet, getNodeSet, isSameNodeSet, listLeavingNodes } from './node-sets.ts';
+import { describeRetirement } from './retire-wallet.ts';
+import { findNodeSetMismatch } from './stored-node-set.ts';
 
 /** A wallet's status, computed from its nodes' signed statements. */
 export interface WalletStatus {
@@ -29,6 +33,10 @@ export interface WalletStatus {
   /** The range of earlier epochs that some node has not retired. */
   readonly kept?: { readonly first: number; readonly last: number };
   readonly publicKey?: string;
+  /** The nodes and threshold of the committed epoch, if the wallet was ever reshared. */
+  readonly nodeSet?: { readonly threshold: number; readonly nodes: readonly string[] };
+  /** Present if the wallet was retired for good. */
+  readonly retired?: true;
   readonly nodes: readonly NodeStatus[];
   readonly advice: readonly WalletStatusWarning[];
 }
@@ -59,7 +67,10 @@ export interface WalletStatusWarning {
     | 'no-evidence'
     | 'attempts-differ'
     | 'store-rolled-back'
-    | 'unknown-signer';
+    | 'unknown-signer'
+    | 'nodes-differ'
+    | 'resharing'
+    | 'wallet-retired';
   readonly severity: 'open' | 'wrong';
   readonly text: string;
 }
@@ -103,6 +114,8 @@ export function computeWalletStatus(
     committed: walletState.committed,
     settled: current !== undefined && next === undefined && isSettled(wallet, walletState, current),
     ...omitUndefined({ next, kept: findKeptEpochRange(wallet, walletState), publicKey: staged?.header.commitment[0] }),
+    ...(current && wallet.nodeSets && { nodeSet: { threshold: current.threshold, nodes: current.members } }),
+    ...(isWalletRetired(walletState) && { retired: true }),
     nodes: [...wallet.nodes.keys()].sort().map((node) => ({
       node,
       staged: listEpochsWhere((one) => one.staged.has(node)),
@@ -124,15 +137,17 @@ export function computeWalletStatus(
 }
 
 function isSettled(wallet: Wallet, walletState: WalletState, current: ShareEpochState): boolean {
+  if (isWalletRetired(walletState)) return [...current.closed.keys()].every((node) => current.retired.has(node));
   if (findPendingRefreshPhase(wallet, walletState, current) !== undefined) return false;
-  const isBlocked =
-    listNodesWithLostShare(wallet, current).length > 0 || listUnconfirmedNodes(wallet, walletState, current).length > 0;
-  return isBlocked || listNodesKeepingPreviousShare(wallet, walletState, current).length === 0;
+  const isBlocked = listNodesWithLostShare(current).length > 0 || listUnconfirmedNodes(walletState, current).length > 0;
+  // A leaving node is not awaited: it may be lost.
+  const keeping = listNodesKeepingPreviousShare(wallet, walletState, current);
+  return isBlocked || !keeping.some((node) => current.members.includes(node));
 }
 
 function findKeptEpochRange(wallet: Wallet, walletState: WalletState): WalletStatus['kept'] {
   const current = walletState.epochs.get(walletState.committed);
-  if (current === undefined) return undefined;
+  if (current === undefined || isWalletRetired(walletState)) return undefined;
   const lastRetired = (node: string): number =>
     Math.max(
       0,
@@ -140,7 +155,8 @@ function findKeptEpochRange(wallet: Wallet, walletState: WalletState): WalletSta
     );
   const nodesKeepingShare = listNodesKeepingPreviousShare(wallet, walletState, current);
   if (nodesKeepingShare.length === 0) return undefined;
-  return { first: Math.min(...nodesKeepingShare.map(lastRetired)) + 1, last: current.previous };
+  const last = current.previous;
+  return { first: Math.min(...nodesKeepingShare.map((node) => lastRetired(node) + 1), last), last };
 }
 
 export function listKvStoreAnomalyWarnings(
@@ -164,13 +180,23 @@ export function listKvStoreAnomalyWarnings(
 
 export function listWalletStatusWarnings(wallet: Wallet, walletState: WalletState): WalletStatusWarning[] {
   const current = walletState.epochs.get(walletState.committed);
-  if (current === undefined) return listSplitRefreshWarnings(wallet, walletState);
+  if (current === undefined) {
+    const mismatch = findNodeSetMismatch(wallet, walletState);
+    if (mismatch === undefined) return listSplitRefreshWarnings(wallet, walletState);
+    return [{ code: 'nodes-differ', severity: 'wrong', text: `${mismatch.message}. ${mismatch.hint}` }];
+  }
+  const retirement = describeRetirement(wallet, current).map((text): WalletStatusWarning => ({
+    code: 'wallet-retired',
+    severity: 'open',
+    text,
+  }));
+  if (isWalletRetired(walletState)) return retirement;
   const { epoch } = current;
   const kept = findKeptEpochRange(wallet, walletState);
-  const lost = listNodesWithLostShare(wallet, current);
-  const nodesWithoutBackup = [...(wallet.backups?.keys() ?? [])]
-    .filter((node) => !lost.includes(node) && getLatestBackup(wallet, current, node) === undefined)
-    .sort();
+  const lost = listNodesWithLostShare(current);
+  const nodesWithoutBackup = current.members
+    .filter((node) => wallet.backups?.has(node) === true && !lost.includes(node))
+    .filter((node) => getLatestBackup(wallet, current, node) === undefined);
   const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
     if (evidence.type !== 'decision') return [];
     const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without a test signature, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
@@ -187,8 +213,21 @@ export function listWalletStatusWarnings(wallet: Wallet, walletState: WalletStat
     }),
     ...(kept === undefined ? [] : [buildOldSharesWarning(wallet, walletState, current, kept)]),
     ...decisions,
+    ...retirement,
+    ...listResharingWarnings(wallet, current),
     ...listSplitRefreshWarnings(wallet, walletState),
   ];
+}
+
+function listResharingWarnings(wallet: Wallet, current: ShareEpochState): WalletStatusWarning[] {
+  const target = getLatestNodeSet(wallet);
+  const held = { nodes: current.members, threshold: current.threshold };
+  const isFinished = listLeavingNodes(wallet).length === 0 && wallet.threshold === target.threshold;
+  if (isSameNodeSet(held, target) && isFinished) return [];
+  const text = isSameNodeSet(held, target)
+    ? `The shares are held by ${describeNodeSet(target)}. Once they are confirmed, run: quorate shares reshare ${wallet.name} --finish`
+    : `The shares are still held by ${describeNodeSet(held)}. To move them to ${describeNodeSet(target)}, run the MPC program's resharing, and quorate shares put on each of these nodes.`;
+  return [{ code: 'resharing', severity: 'open', text }];
 }
 
 function describeMissingBackup(wallet: Wallet, current: ShareEpochState, node: string): string {
@@ -206,8 +245,9 @@ function listSplitRefreshWarnings(wallet: Wallet, { epochs, committed }: WalletS
   const openEpochs = [...epochs.values()].filter(
     (one) => one.epoch > committed && !hasRefreshFailed(one) && one.staged.size > 0,
   );
-  const allStaged = [...wallet.nodes.keys()].every((node) => openEpochs.some(({ staged }) => staged.has(node)));
-  if (!allStaged || openEpochs.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
+  const { nodes } = getLatestNodeSet(wallet);
+  const allStaged = nodes.every((node) => openEpochs.some(({ staged }) => staged.has(node)));
+  if (!allStaged || openEpochs.some(({ staged }) => staged.size === nodes.length)) return [];
   const epochNumbers = openEpochs.map(({ epoch }) => epoch).sort((a, b) => a - b);
   const text = `The nodes stored new shares under different epochs (${epochNumbers.join(' and ')}). Run the refresh again on all nodes, and give quorate shares put the same --run value on each.`;
   return [{ code: 'attempts-differ', severity: 'open', text }];
@@ -221,6 +261,8 @@ function describeRecoveryStep(
 ): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `On that node, run: ${restore}`;
+  if (wallet.kind === 'keyring')
+    return `On that node, restore the newest backup, with --go-back if it is of an earlier epoch: ${restore}`;
   const revert =
     kept === undefined
       ? undefined
@@ -230,7 +272,7 @@ function describeRecoveryStep(
     return `If ${node} has a backup of key share epoch ${current.epoch}, run on that node: ${restore}. Otherwise ${revert ?? 'restore an earlier backup on every node, with quorate shares restore --go-back'}`;
   }
   if (revert !== undefined) return `To recover, ${revert}`;
-  return wallet.nodes.size - listNodesWithLostShare(wallet, current).length >= wallet.threshold
+  return current.members.length - listNodesWithLostShare(current).length >= current.threshold
     ? 'Run a share refresh with the MPC program, to give this node a new share.'
     : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
@@ -245,16 +287,19 @@ function buildOldSharesWarning(
     first < last
       ? `The old key shares of epochs ${first} to ${last} are still stored, and`
       : `The old key shares of epoch ${last} are still stored, and`;
-  const unconfirmed = listUnconfirmedNodes(wallet, walletState, current);
-  const isBlocked =
-    listNodesWithLostShare(wallet, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
+  const unconfirmed = listUnconfirmedNodes(walletState, current);
+  const isBlocked = listNodesWithLostShare(current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
+  const previousSet = getNodeSet(wallet, last);
+  const goBack = isSameNodeSet(previousSet, getLatestNodeSet(wallet))
+    ? ''
+    : `run quorate shares reshare ${wallet.name} --nodes ${previousSet.nodes.join()} --threshold ${previousSet.threshold}, and `;
   const step = isBlocked
     ? `They are not destroyed while a current share or its backup (epoch ${current.epoch}) is missing.`
     : unconfirmed.length === 0 || canConfirmRefreshAutomatically(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} --node NODE on each node, while an operator runs it without --node.`
       : current.confirmed.size > 0
         ? `Key share epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
-        : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
+        : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, ${goBack}revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
   return { code: 'epoch-kept', severity: 'open', text: `${subject} can still reconstruct the key. ${step}` };
 }

@@ -25,6 +25,7 @@ import {
   type SignedNodeStatement,
   serialiseNodeStatement,
 } from './sign-and-parse-status-statement.ts';
+import { getNodeSet } from './node-sets.ts';
 
 /** A node's share after decryption. */
 export interface DecryptedNodeShare {
@@ -235,16 +236,17 @@ async function recoveryHint(
   isEnvelopeMissing: boolean,
 ): Promise<string> {
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;
+  const { nodes, threshold } = getNodeSet(wallet, typeof epoch === 'number' ? epoch : epoch.epoch);
   const recoveryOptions = [
     ...(wallet.backups?.has(node.name) === true
       ? [
           "Restore the node's backup of this epoch (version of the key shares) with quorate shares restore. If there is only an older backup, add --go-back.",
         ]
       : []),
-    ...((await node.keys.epochs()).includes(previous)
+    ...(wallet.kind !== 'keyring' && (await node.keys.epochs()).includes(previous)
       ? [`All nodes can revert together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]
       : []),
-    ...(wallet.nodes.size > wallet.threshold
+    ...(nodes.length > threshold
       ? ['The other nodes can still sign, and can give this node a new share in the next share refresh.']
       : []),
   ];

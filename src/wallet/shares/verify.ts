@@ -9,6 +9,7 @@ import {
   type ShareEpochState,
   hasRefreshFailed,
   isShareLost,
+  isWalletRetired,
   isSignedByNode,
   type PublishedShareStatusStatement,
   computeWalletState,
@@ -66,7 +67,7 @@ export async function verifyWallet(
   const walletState = runCheck(findings, 'statements', () => computeWalletState(wallet, merged));
   if (walletState === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, merged));
-  const epochs = listRelevantEpochs(walletState);
+  const epochs = isWalletRetired(walletState) ? [] : listRelevantEpochs(walletState);
   for (const epoch of walletState.epochs.values()) {
     if (epochs.includes(epoch) || epoch.epoch > walletState.committed)
       findings.push(...listContradictionFindings(epoch));
@@ -78,6 +79,7 @@ export async function verifyWallet(
   const keys = new Map<number, string>();
   for (const epoch of epochs) {
     findings.push(...epochFindings(wallet, walletState, epoch));
+    if (wallet.kind === 'keyring') continue;
     const headers = [...epoch.staged.values()].map(({ header }) => header);
     const key = await checkEpochCommitment(findings, epoch, headers, checkCommitment);
     if (key !== undefined) keys.set(epoch.epoch, key);
@@ -153,9 +155,8 @@ function listContradictionFindings({ epoch, contradicted }: ShareEpochState): Wa
 
 function epochFindings(wallet: Wallet, walletState: WalletState, epoch: ShareEpochState): WalletFinding[] {
   const findings: WalletFinding[] = [];
-  const names = [...wallet.nodes.keys()].sort();
-  const formatNodesMissingFrom = (members: { has(node: string): boolean }): string =>
-    names.filter((name) => !members.has(name)).join(', ');
+  const formatNodesMissingFrom = (nodes: { has(node: string): boolean }): string =>
+    epoch.members.filter((name) => !nodes.has(name)).join(', ');
   const scope = { epoch: epoch.epoch };
   const addFinding = (severity: WalletFinding['severity'], message: string): void => {
     findings.push(walletFinding('commit-record', severity, message, scope));
@@ -284,7 +285,7 @@ function envelopeFindings(
 /** Returns the findings for reported backups. Missing backups are covered by the status warnings. */
 function backupFindings(wallet: Wallet, walletState: WalletState, policy: EvidencePolicy): WalletFinding[] {
   const current = walletState.epochs.get(walletState.committed);
-  if (current === undefined) return [];
+  if (current === undefined || isWalletRetired(walletState)) return [];
   return [...(wallet.backups?.keys() ?? [])].flatMap((node): WalletFinding[] => {
     const backup = getLatestBackup(wallet, current, node);
     if (backup === undefined) return [];

@@ -11,18 +11,26 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
   const verifierConfig =
     typeof config.verifier === 'string' ? { 'program': config.verifier, 'reads-share': false } : config.verifier;
   const verifier = verifierConfig && { program: verifierConfig.program, readsShare: verifierConfig['reads-share'] };
+  const nodeSets = config['node-sets']?.map(({ 'first-epoch': firstEpoch, threshold, 'nodes': names }) => ({
+    firstEpoch,
+    threshold,
+    nodes: names.toSorted(),
+  }));
   return {
     name,
     threshold: config.threshold,
     nodes: new Map(nodes.map(([node, nodeConfig]) => [node, nodeConfig['signing-key']])),
-    formerKeys: nodes.flatMap(([node, nodeConfig]) =>
-      nodeConfig['former-signing-keys'].map((former) => ({ node, key: former.key, lastEpoch: former['last-epoch'] })),
-    ),
+    formerKeys: [
+      ...nodes.flatMap(([node, nodeConfig]) =>
+        nodeConfig['former-signing-keys'].map((former) => ({ node, ...former })),
+      ),
+      ...(config['removed-nodes'] ?? []),
+    ].map(({ node, key, 'last-epoch': lastEpoch }) => ({ node, key, lastEpoch })),
     backups: new Map(
       nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodianList(backup)]])),
     ),
     listedCopies: new Map(nodes.map(([node, { backup }]) => [node, backup?.copies.map(hashListedBackupCopy) ?? []])),
-    ...omitUndefined({ publicKey: config['public-key'], verifier }),
+    ...omitUndefined({ kind: config.kind, nodeSets, publicKey: config['public-key'], verifier }),
   };
 }
 

@@ -6,9 +6,23 @@ import { parseNodeStatement } from './sign-and-parse-status-statement.ts';
 
 type PublicHeader = Omit<ShareHeader, 'hash'>;
 
-/** Compares two hexadecimal public keys, treating the compressed and uncompressed SEC 1 forms as equal. */
+/**
+ * Compares two hexadecimal public keys, treating the compressed and uncompressed SEC 1 forms as equal. An x-only key
+ * (BIP 340) equals both points with its x-coordinate.
+ */
 export function isSamePublicKey(first: string, second: string): boolean {
-  return compress(first) === compress(second);
+  const [a, b] = [compress(first), compress(second)];
+  return a === b || isXOnlyForm(a, b) || isXOnlyForm(b, a);
+}
+
+function isXOnlyForm(xOnly: string, point: string): boolean {
+  return xOnly.length === 64 && [`02${xOnly}`, `03${xOnly}`].includes(point);
+}
+
+/** Returns the committed epoch's chain code, preferring the node's own statement. */
+export function findCommittedChainCode({ epochs, committed }: WalletState, node: string): string | undefined {
+  const staged = epochs.get(committed)?.staged;
+  return (staged?.get(node) ?? staged?.values().next().value)?.header.chainCode;
 }
 
 function compress(key: string): string {
@@ -34,6 +48,13 @@ export async function assertSameWalletKey(wallet: Wallet, walletState: WalletSta
   const isAllowedRevert = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
   if (next.previous === 0 || isAllowedRevert) return;
   for (const header of previousHeaders(wallet, walletState, next)) {
+    // A revert may go back to shares from before the chain code was stated.
+    if (next.from === undefined && (header.chainCode ?? next.chainCode) !== next.chainCode) {
+      throw keyMismatchError(
+        wallet,
+        `the new key shares (epoch ${next.epoch}) have a different chain code from the current ones, and so different addresses`,
+      );
+    }
     const previousKey = header.scheme === next.scheme ? await findKey(header) : undefined;
     if (header.scheme === next.scheme && (previousKey === undefined || isSamePublicKey(previousKey, key ?? '')))
       continue;

@@ -303,7 +303,7 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
     const { shares } = await loadSharesAtNodeBoot(pinned, node);
     const view = computeWalletState(pinned, statements);
     const current = view.epochs.get(view.committed);
-    if (current !== undefined && listUnconfirmedNodes(pinned, view, current).length > 0) {
+    if (current !== undefined && listUnconfirmedNodes(view, current).length > 0) {
       const { previous } = current;
       if (!(await keys.epochs()).includes(previous)) throw new Error(`${name} retired epoch ${previous} too early`);
     }

@@ -32,8 +32,9 @@ const policy = getEvidencePolicy(undefined, new Date('2027-03-02T09:00:00Z'));
 function answer(described: Readonly<Record<string, Described>>, options: Partial<LossToleranceOptions> = {}) {
   const nodes = Object.entries(described);
   const keys = new Map(nodes.map(([name, { inHsm = false }]) => [name, inHsm ? 'p256:' : 'ed25519:']));
+  const wallet = { name: 'treasury', threshold: 2, nodes: keys };
   const epoch = {
-    ...createEmptyShareEpochState(1),
+    ...createEmptyShareEpochState(wallet, 1),
     backups: new Map(
       nodes.map(([name, { copies }]) => [name, copies === undefined ? [] : [{ copies } as UndatedBackupReport]]),
     ),
@@ -50,7 +51,7 @@ function answer(described: Readonly<Record<string, Described>>, options: Partial
     region,
     clusterRegions,
   }));
-  return assessLossTolerance({ name: 'treasury', threshold: 2, nodes: keys }, epoch, sites, { policy, ...options });
+  return assessLossTolerance(wallet, epoch, sites, { policy, ...options });
 }
 
 function assess(...args: Parameters<typeof answer>): string {

@@ -54,7 +54,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 function nextEpoch(wallet: Wallet, { disk }: WorldNode): number {
   const view = computeWalletState(wallet, disk.statements);
   let epoch = view.committed + 1;
-  while (hasRefreshFailed(view.epochs.get(epoch) ?? createEmptyShareEpochState(epoch))) epoch += 1;
+  while (hasRefreshFailed(view.epochs.get(epoch) ?? createEmptyShareEpochState(wallet, epoch))) epoch += 1;
   return epoch;
 }
 
@@ -211,7 +211,7 @@ const late: fc.Arbitrary<Late> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('relay' as const), from: node, to: node }) },
 );
 
-const firstVote = ({ votes }: ShareEpochState = createEmptyShareEpochState(0)): string =>
+const firstVote = ({ votes }: Pick<ShareEpochState, 'votes'> = { votes: new Map() }): string =>
   [...votes.values()].flatMap((texts) => [...texts])[0] ?? '';
 
 describe('a wallet one of whose signing keys is stolen', () => {

@@ -29,6 +29,7 @@ import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { retry } from '../../../core/retry.ts';
 import { inlineWalletOptions, loadWalletFromOptionsOrConfig } from '../shares/wallet-options-without-config-file.ts';
+import { keyringBootOptions, planKeyringBoot } from './boot-keyring.ts';
 
 const DEFAULT_WAIT_SECONDS = 300;
 
@@ -37,7 +38,7 @@ const DEFAULT_WAIT_SECONDS = 300;
  */
 export const command = defineCommand({
   arguments: [
-    { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
+    { name: 'WALLET', description: 'name of a wallet or keyring in quorate.yaml' },
     { name: 'COMMAND', optional: true, variadic: true, description: "with --exec: the MPC node's program, after --" },
   ],
   options: {
@@ -59,6 +60,7 @@ export const command = defineCommand({
         "first write the node's TLS certificate to this folder; " +
         'with a dash (-), the program gets the certificate in the "tls" field of its shares JSON instead',
     },
+    ...keyringBootOptions,
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
     'first-boot': {
       description: 'trust the KV store without a rollback check, because this node has no local state yet',
@@ -73,6 +75,10 @@ export const command = defineCommand({
     {
       command: 'quorate node boot treasury --node north --exec -- /usr/bin/mpc-node',
       text: "start the MPC node's program with its key share, as the systemd unit does",
+    },
+    {
+      command: 'quorate node boot customers --key-version 1 --exec -- mpc-node --password-file /dev/fd/3',
+      text: 'start a program that takes one fixed key, from a keyring',
     },
   ],
   async run(context, values, [name = '', ...program]) {
@@ -107,15 +113,32 @@ export const command = defineCommand({
       Date.now() +
       1000 * (values.wait === undefined ? DEFAULT_WAIT_SECONDS : parseIntegerOption(values.wait, '--wait', 0));
     const missingStateOptions = await readMissingStateOptions(context, name, values);
-    const boot = await retryUntilDeadline(
-      context,
-      deadline,
-      createBootAttempt(context, loadedWallet, values, missingStateOptions, writeCertificate),
-    );
-    report(context, exec, { wallet: name, node }, boot);
-    const bytes = serialiseSharesForNodeProgram(name, node, boot.shares, tls);
-    tls?.wipe();
-    for (const { share } of boot.shares) share.fill(0);
+    const keyring = await planKeyringBoot(context, loadedWallet, values);
+    const hasShares = loadedWallet.wallet.kind !== 'keyring';
+    const openKeys: OpenedNodeKeys[] = [];
+    const boots: NodeBootResult[] = [];
+    let bytes: Uint8Array;
+    try {
+      for (const one of [
+        ...(hasShares ? [loadedWallet] : []),
+        ...(keyring === undefined ? [] : [keyring.loadedWallet]),
+      ]) {
+        const hooks = {
+          writeCertificate: boots.length === 0 ? writeCertificate : undefined,
+          check: one === keyring?.loadedWallet ? keyring.check : undefined,
+        };
+        const attempt = createBootAttempt(context, one, values, missingStateOptions, openKeys, hooks);
+        boots.push(await retryUntilDeadline(context, deadline, attempt));
+      }
+      const shares = hasShares ? (boots[0]?.shares ?? []) : [];
+      const serialise = (json?: Uint8Array): Uint8Array => serialiseSharesForNodeProgram(name, node, shares, tls, json);
+      bytes = keyring === undefined ? serialise() : await keyring.serialise(boots.at(-1), serialise);
+    } finally {
+      for (const keys of openKeys) keys.close();
+      tls?.wipe();
+      for (const { share } of boots.flatMap((boot) => boot.shares)) share.fill(0);
+    }
+    report(context, exec, { wallet: name, node }, boots);
     try {
       if (output !== undefined) await writeNewFile(output, bytes);
       if (execTarget === undefined) return undefined;
@@ -131,30 +154,39 @@ export const command = defineCommand({
   },
 });
 
+interface BootHooks {
+  readonly writeCertificate: ((signer: NodeSigner) => Promise<void>) | undefined;
+  readonly check: ((node: MpcNode) => Promise<void>) | undefined;
+}
+
 /**
  * Returns a boot attempt that can be retried. Attempts reuse the login, whose credential may be single-use, and the
  * open keys, whose HSM PIN may be readable only once.
+ * @param openKeys receives the keys, which the caller closes.
  */
 function createBootAttempt(
   context: CommandContext,
   loadedWallet: WalletWithConfig,
   values: MpcNodeOptionValues,
   missingStateOptions: BootWithoutLocalStateOptions,
-  writeCertificate: (signer: NodeSigner) => Promise<void>,
+  openKeys: OpenedNodeKeys[],
+  { writeCertificate, check }: BootHooks,
 ): () => Promise<NodeBootResult> {
   let keys: OpenedNodeKeys | undefined;
   let node: MpcNode | undefined;
   const attemptBoot = async (): Promise<NodeBootResult> => {
     if (keys === undefined) {
       keys = await loadMpcNodePrivateKeys(context, loadedWallet, values, { reading: true });
+      openKeys.push(keys);
       const { absent } = keys.keys.signer;
       if (absent !== undefined)
         context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
     }
     if (node === undefined) {
       node = await connectToNodeKvStore(context, loadedWallet, keys);
-      await writeCertificate(keys.keys.signer);
+      await writeCertificate?.(keys.keys.signer);
     }
+    await check?.(node);
     const { loadSharesAtNodeBoot } = await import('../../shares/load-shares-at-boot.ts');
     return loadSharesAtNodeBoot(loadedWallet.wallet, node, missingStateOptions);
   };
@@ -176,7 +208,6 @@ function createBootAttempt(
       node = undefined;
       boot = await attemptBoot();
     }
-    keys?.close();
     return boot;
   };
 }
@@ -266,17 +297,27 @@ function report(
   context: CommandContext,
   exec: boolean,
   { wallet, node }: { readonly wallet: string; readonly node: string },
-  { shares, unacknowledged }: NodeBootResult,
+  boots: readonly NodeBootResult[],
 ): void {
-  const { commitment } = shares[0];
+  const [shares = []] = boots.map((boot) => boot.shares);
+  const commitment = shares[0]?.commitment;
+  const unacknowledged = boots.find((boot) => boot.unacknowledged !== undefined)?.unacknowledged;
+  const keyring = boots.map((boot) => boot.shares[0]).find(({ header }) => header.versions !== undefined);
   const epochs = shares.map(({ epoch }) => epoch);
-  const line = `${node} is starting ${wallet} with key share epoch ${epochs.join(', then ')}`;
-  if (exec) context.output.say(line);
+  const hasShares = shares[0] !== keyring;
+  const lines = [
+    ...(hasShares ? [`${node} is starting ${wallet} with key share epoch ${epochs.join(', then ')}`] : []),
+    ...(keyring === undefined
+      ? []
+      : [`${node} is starting with epoch ${keyring.epoch} of the keyring ${keyring.header.wallet}`]),
+  ];
+  if (exec) for (const line of lines) context.output.say(line);
   else {
     const acknowledged = unacknowledged === undefined;
-    context.output.result({ wallet, node, epochs, commitment, acknowledged }, () => [line]);
+    const keyringFields = keyring && { keyring: { name: keyring.header.wallet, epoch: keyring.epoch } };
+    context.output.result({ wallet, node, epochs, commitment, acknowledged, ...keyringFields }, () => lines);
   }
-  if (commitment === 'unchecked')
+  if (hasShares && commitment === 'unchecked')
     context.output.say(
       "the key share was not checked against the other nodes' public data (commitment): quorate cannot verify this secret sharing scheme",
     );

@@ -13,7 +13,7 @@ import {
   walletArgument,
   warnIfBackupOnSameDisk,
 } from '../../cli/load-mpc-node-config-and-keys.ts';
-import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
+import { loadConfiguredWallet, resolveNodeName, selectOwnWallet } from '../../cli/load-wallet.ts';
 import { regionNameSchema } from '../../../config/storage-location.ts';
 
 /** `quorate shares backup WALLET`: writes missing copies of this node's share backup, and reads every copy back. */
@@ -44,7 +44,7 @@ export const command = defineCommand({
     if (region !== undefined && (to.length === 0 || !v.is(regionNameSchema, region))) {
       throw new QuorateError('usage', '--region requires --to, and may contain only letters, digits, dots and dashes');
     }
-    const loadedWallet = await loadConfiguredWallet(context, name, values);
+    const loadedWallet = selectOwnWallet(context, await loadConfiguredWallet(context, name, values), values);
     const extraCopies = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
     const plan = await loadBackupPlan(
       context,

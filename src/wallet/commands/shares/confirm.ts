@@ -1,10 +1,8 @@
-import * as v from 'valibot';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
-import { mayContainSecret } from '../../../core/secret-detection.ts';
-import { manualConfirmationSchema, type Wallet } from '../../shares/share-version-state.ts';
+import type { Wallet } from '../../shares/share-version-state.ts';
 import { readCommittedShareEpoch } from '../../shares/node-state.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
 import {
@@ -21,6 +19,8 @@ import {
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { parseShareEpoch } from './report-staged-share.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
+import { assertNotKeyring } from '../../cli/load-wallet.ts';
+import { parseDecision } from '../../cli/decision-options.ts';
 
 const options = {
   ...nodeCommandOptions,
@@ -70,6 +70,7 @@ export const command = defineCommand({
     const epoch = parseShareEpoch(values.epoch);
     const deadline = parseWaitDeadline(values.wait);
     const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    assertNotKeyring(loadedWallet, 'confirmed by hand');
     const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     if (confirmation === undefined) return showState(context, loadedWallet.wallet, node);
     const confirmed = await confirmNewSharesWork(loadedWallet.wallet, node, confirmation, epoch);
@@ -102,12 +103,8 @@ function parseConfirmationOptions(values: OptionValues<typeof options>): Evidenc
       'usage',
       '--signature cannot be combined with --without-evidence, which confirms without a signature',
     );
-  const decision = { type: 'decision', by: by?.trim(), reason: reason?.trim(), time: new Date().toISOString() };
-  if (
-    values.epoch === undefined ||
-    !v.is(manualConfirmationSchema, decision) ||
-    [decision.by, decision.reason].some(mayContainSecret)
-  ) {
+  const decision = parseDecision(by, reason);
+  if (values.epoch === undefined || decision === undefined) {
     throw new QuorateError(
       'usage',
       '--without-evidence requires --epoch, --as and --reason; each must be one line and contain no secret',
@@ -116,7 +113,7 @@ function parseConfirmationOptions(values: OptionValues<typeof options>): Evidenc
       },
     );
   }
-  return decision;
+  return { type: 'decision', ...decision };
 }
 
 /** Shows the confirmation state, but not the challenge: only a program that booted with the new share may see it. */

@@ -20,6 +20,7 @@ import { findLaterBackedUpEpoch, isForFormerCustodians } from '../../backup/outd
 import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../backup/passphrase-pieces.ts';
 import type { Wallet } from '../../shares/share-version-state.ts';
 import { buildWalletFromConfig } from '../../shares/wallet-from-config.ts';
+import { getNodeWallet } from '../../shares/node-sets.ts';
 
 /** `quorate shares drill BACKUP`: tests that one custodian can decrypt their piece. The pieces are never combined. */
 export const command = defineCommand({
@@ -56,7 +57,7 @@ export const command = defineCommand({
     const walletConfig = config?.wallets[name];
     let outdated: string | undefined;
     if (config !== undefined && walletConfig !== undefined) {
-      const wallet = buildWalletFromConfig(name, walletConfig);
+      const wallet = getNodeWallet(buildWalletFromConfig(name, walletConfig), signed.manifest.header.node);
       verifyBackupManifest(wallet, signed);
       outdated = await explainOutdatedBackup(config, wallet, folder, signed);
     } else if (values.as !== undefined) {

@@ -9,6 +9,7 @@ import { decodeText } from '../../../core/text-encoding.ts';
 import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
   MAX_KEY_SHARE_JSON_BYTES,
+  parseChainCode,
   parseCommitment,
   parseShareIndex,
   parseMpcRunId,
@@ -25,6 +26,7 @@ import {
   walletArgument,
 } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
+import { assertNotKeyring } from '../../cli/load-wallet.ts';
 
 const options = {
   ...nodeCommandOptions,
@@ -47,6 +49,10 @@ const options = {
   'run': {
     value: 'RUN',
     description: 'id of the MPC protocol run; shares from different runs are never committed together',
+  },
+  'chain-code': {
+    value: 'HEX',
+    description: "the key's BIP 32 chain code, 32 bytes (default: that of the current shares)",
   },
   'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
@@ -73,6 +79,7 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     // A pipe can be read only once, so run every check that does not need the share first.
     const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    assertNotKeyring(loadedWallet, 'given a key share');
     const metadata = parseShareMetadata(values);
     parseWaitDeadline(values.wait);
     const connect = await loadMpcNodeWithDeferredLogin(context, loadedWallet, values);
@@ -99,20 +106,24 @@ export const command = defineCommand({
 });
 
 function parseShareMetadata(values: Values): ShareMetadata {
-  const { scheme, index, commitment, run } = values;
+  const { scheme, index, commitment, run, 'chain-code': chainCode } = values;
   const metadata = {
     scheme: scheme === undefined ? undefined : parseSharingScheme(scheme),
     index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
     run: run === undefined ? undefined : parseMpcRunId(run),
     epoch: parseShareEpoch(values.epoch),
+    chainCode: chainCode === undefined ? undefined : parseChainCode(chainCode),
   };
   if (values['from-json'] !== true) buildNewShare(metadata, new Uint8Array());
   return metadata;
 }
 
-function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMetadata, share: Uint8Array): NewKeyShare {
-  if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
+function buildNewShare(
+  { scheme, index, commitment = [], run, epoch, chainCode }: ShareMetadata,
+  share: Uint8Array,
+): NewKeyShare {
+  if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch, chainCode };
   const missingField = scheme === undefined ? 'scheme' : 'index';
   throw new QuorateError('usage', `--${missingField} is missing`, {
     hint: `Specify the option, or set "${missingField}" in a JSON document and use --from-json.`,
@@ -141,9 +152,13 @@ function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): Sh
   const mergeField = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
-    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON input`, {
-      hint: 'Nothing was stored.',
-    });
+    throw new QuorateError(
+      'usage',
+      `--${key === 'chainCode' ? 'chain-code' : key} conflicts with the value in the JSON input`,
+      {
+        hint: 'Nothing was stored.',
+      },
+    );
   };
   return {
     scheme: mergeField('scheme'),
@@ -151,6 +166,7 @@ function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): Sh
     commitment: mergeField('commitment'),
     run: mergeField('run'),
     epoch: mergeField('epoch'),
+    chainCode: mergeField('chainCode'),
   };
 }
 

@@ -3,7 +3,12 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { isShareLost, type PublishedShareStatusStatement, type Wallet } from '../../shares/share-version-state.ts';
+import {
+  isShareLost,
+  isWalletRetired,
+  type PublishedShareStatusStatement,
+  type Wallet,
+} from '../../shares/share-version-state.ts';
 import { readNodeWalletState } from '../../shares/node-state.ts';
 import {
   type RefreshStepResult,
@@ -83,7 +88,7 @@ async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
   await node.state.exclusively(async () => {
     const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    if (current !== undefined && !isShareLost(current, node.name))
+    if (current?.members.includes(node.name) === true && !isShareLost(current, node.name) && !isWalletRetired(view))
       await publishBackupReport(wallet, node, await backUp(current));
   });
 }
@@ -112,9 +117,11 @@ async function collectRefreshWarnings(
     );
   }
   const current = view.epochs.get(view.committed);
-  const lossError = current && !isRefreshInProgress ? await findShareLossError(wallet, node, current) : undefined;
+  const hasShare = current?.members.includes(node.name) === true && !isWalletRetired(view);
+  const lossError = hasShare && !isRefreshInProgress ? await findShareLossError(wallet, node, current) : undefined;
   // With a spare node, reporting the loss is a regular step towards the next epoch.
-  if (lossError !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw lossError;
+  const hasSpareNode = current !== undefined && current.members.length > current.threshold;
+  if (lossError !== undefined && (did.length === 0 || !hasSpareNode)) throw lossError;
   // Once this node has retired the earlier epoch, the other nodes' retirements need no warning: they will follow.
   const keepsPreviousShare =
     current !== undefined && listNodesKeepingPreviousShare(wallet, view, current).includes(node.name);
@@ -126,6 +133,9 @@ async function collectRefreshWarnings(
     'no-evidence': false,
     'store-rolled-back': false,
     'unknown-signer': false,
+    'nodes-differ': true,
+    'resharing': false,
+    'wallet-retired': true,
   };
   return [
     ...(hasRetired ? [NEW_SNAPSHOT_WARNING] : []),

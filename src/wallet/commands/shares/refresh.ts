@@ -24,10 +24,15 @@ import {
   reportRefreshProgress,
 } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
-import { reportWalletStatus } from './status-report.ts';
+import { reportKeyringStatus, reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyCommitmentWithExternalProgram } from '../../cli/external-share-verifier.ts';
-import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
+import {
+  assertNotKeyring,
+  type ConfiguredWallet,
+  loadConfiguredWallet,
+  selectOwnWallet,
+} from '../../cli/load-wallet.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
 
 /**
@@ -72,9 +77,14 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--next requires --wait, and cannot be combined with --node');
     }
     if (values.node === undefined) {
-      return copyStatements(context, await loadConfiguredWallet(context, name, values), deadline, values.next === true);
+      const configured = await loadConfiguredWallet(context, name, values);
+      if (configured.wallet.kind !== 'keyring')
+        return copyStatements(context, configured, deadline, values.next === true);
+      if (values.next === true) assertNotKeyring(configured, 'refreshed by an operator');
+      // The nodes of a keyring exchange no statements.
+      return reportKeyringStatus(context, configured);
     }
-    const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    const loadedWallet = selectOwnWallet(context, await loadWalletFromOptionsOrConfig(context, name, values), values);
     const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     const done: string[] = [];
     if (values.republish === true) {
@@ -151,7 +161,7 @@ function verifyStagedEpochs(
     for (const epochState of epochs.values()) {
       const headers = [...epochState.staged.values()].map(({ header }) => header);
       const isComplete =
-        epochState.epoch > committed && headers.length === wallet.nodes.size && !hasRefreshFailed(epochState);
+        epochState.epoch > committed && headers.length === epochState.members.length && !hasRefreshFailed(epochState);
       if (
         !isComplete ||
         verifiedEpochs.has(epochState.epoch) ||

@@ -6,6 +6,7 @@ import { parseWaitDeadline, waitForRefreshOption } from './refresh-loop.ts';
 import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { shareEpochOption, parseShareEpoch, reportStagedShare } from './report-staged-share.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
+import { assertNotKeyring } from '../../cli/load-wallet.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({
@@ -35,6 +36,7 @@ export const command = defineCommand({
     const [to, newEpoch] = [parseIntegerOption(values.to, '--to'), parseShareEpoch(values.epoch)];
     parseWaitDeadline(values.wait);
     const loadedWallet = await loadWalletFromOptionsOrConfig(context, name, values);
+    assertNotKeyring(loadedWallet, 'reverted');
     const node = await loadMpcNodeAndLogIn(context, loadedWallet, values);
     const { epoch } = await prepareShareRevert(loadedWallet.wallet, node, to, newEpoch);
     return reportStagedShare(context, loadedWallet, node, {

@@ -35,6 +35,10 @@ import {
   formatSharedClusterWarnings,
   walletOptions,
 } from '../../cli/load-wallet.ts';
+import { createKvShareStore } from '../../shares/kv-store.ts';
+import { computeWalletState } from '../../shares/share-version-state.ts';
+import { assertNodesMatchStoredShares } from '../../shares/stored-node-set.ts';
+import { collectShareStatusStatements } from '../../shares/sync-share-status-statements.ts';
 
 /** `quorate shares setup WALLET`: creates the nodes' mounts, policies and roles, or reports how the servers differ. */
 export const command = defineCommand({
@@ -91,6 +95,7 @@ export const command = defineCommand({
     const loadedWallet = await loadConfiguredWallet(context, name, values);
     assertNoSharedCustodians(name, loadedWallet.config.nodes);
     const nodes = await logInAtNodes(context, loadedWallet, values.node ?? Object.keys(loadedWallet.config.nodes));
+    await assertNodesUnchanged(context, loadedWallet, nodes);
     const clusterIds = new Map(
       nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])),
     );
@@ -217,6 +222,21 @@ async function logInAtNodes(
     if (names.includes(node)) nodes.push({ node, config, ...(await getSession(loadedWallet, node)) });
   }
   return nodes;
+}
+
+/** Refuses an edit of the wallet's nodes, with which no node would boot. A store that cannot be read shows none. */
+async function assertNodesUnchanged(
+  context: CommandContext,
+  { wallet }: ConfiguredWallet,
+  nodes: readonly NodeAdminSession[],
+): Promise<void> {
+  if (wallet.kind === 'keyring' || wallet.nodeSets !== undefined) return;
+  const stores = nodes.map(({ node, session, config }) => ({
+    node,
+    store: createKvShareStore(session, config.mount, wallet, context.signal),
+  }));
+  const { statements } = await collectShareStatusStatements(wallet, stores);
+  assertNodesMatchStoredShares(wallet, computeWalletState(wallet, statements));
 }
 
 /** Searches each namespace separately, so that a denial on one cluster does not hide the leftovers of another. */

@@ -20,6 +20,14 @@ import {
   type WalletLossTolerance,
 } from '../../shares/share-loss-tolerance.ts';
 import { type ConfiguredWallet, type WalletWithConfig, formatSharedClusterWarnings } from '../../cli/load-wallet.ts';
+import type { ExitStatus } from '../../../core/errors.ts';
+import {
+  collectIndependentStatements,
+  connectToNodeKvStores,
+  getExitStatusForKvStoreErrors,
+} from '../../cli/operator-vault-sessions.ts';
+import { describeNodeSet } from '../../shares/node-sets.ts';
+import { formatKeyringVersions } from './keyring-versions.ts';
 
 /** Prints a wallet's status as the command's result. @param extraFields more keys for the JSON. */
 export async function reportWalletStatus(
@@ -29,7 +37,61 @@ export async function reportWalletStatus(
   sharedClusters: SameClusterNodeGroups,
   extraFields: object = {},
 ): Promise<void> {
-  const { wallet } = loadedWallet;
+  const { json, status, survival } = await assessWallet(context, loadedWallet, collected, sharedClusters);
+  context.output.result({ ...json, ...extraFields, sharedRoot: sharedClusters }, (width) => [
+    ...nodeLines(status, collected, width),
+    '',
+    ...stateLines(context, status, collected),
+    ...survivalLines(context, survival, "According to the nodes' reports, the wallet survives the loss of:"),
+    ...formatSharedClusterWarnings(sharedClusters),
+  ]);
+  if (status.retired !== true) warnIfNoRedundancy(context, loadedWallet);
+}
+
+/** Reads and prints each node's keyring as the command's result. */
+export async function reportKeyringStatus(
+  context: CommandContext,
+  loadedWallet: ConfiguredWallet,
+): Promise<ExitStatus> {
+  const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
+  const keyrings = await Promise.all(
+    (await collectIndependentStatements(loadedWallet, reached)).map(async ({ own, collected }) => {
+      const assessed = await assessWallet(context, own, collected, shared);
+      const [node = ''] = own.wallet.nodes.keys();
+      return { ...assessed, node, collected, header: assessed.current?.staged.get(node)?.header };
+    }),
+  );
+  const json = keyrings.map(({ node, header, json: { wallet: _, nodes, ...fields } }) => ({
+    ...nodes[0],
+    ...fields,
+    node,
+    versions: header?.versions ?? [],
+  }));
+  context.output.result(
+    { wallet: loadedWallet.wallet.name, kind: 'keyring', keyrings: json, sharedRoot: shared },
+    (width) => [
+      ...keyrings.flatMap(({ node, header, current, status, survival, collected }, index) => [
+        ...(index === 0 ? [] : ['']),
+        context.output.paint.strong(`The keyring of ${node}`),
+        ...[...collected.storeErrors.values()].flatMap(({ message }) => wrapLines(message)),
+        ...(header === undefined ? [] : formatKeyringVersions(header, current?.backups.has(node) === true, width)),
+        ...stateLines(context, status, collected),
+        ...survivalLines(context, survival, `According to ${node}'s reports, its keyring survives the loss of:`),
+      ]),
+      '',
+      "quorate does not know whether the nodes' databases have backups.",
+      ...formatSharedClusterWarnings(shared),
+    ],
+  );
+  return getExitStatusForKvStoreErrors(keyrings.flatMap(({ collected }) => [...collected.storeErrors.values()]));
+}
+
+async function assessWallet(
+  context: CommandContext,
+  { wallet }: ConfiguredWallet,
+  collected: CollectedShareStatusStatements,
+  sharedClusters: SameClusterNodeGroups,
+) {
   const config = await context.config();
   const { lacks, storeErrors } = collected;
   const walletState = computeWalletState(wallet, collected.statements);
@@ -38,23 +100,14 @@ export async function reportWalletStatus(
   const locations = config === undefined ? [] : listMpcNodeLocations(config, wallet.name, sharedClusters);
   const current = markRolledBackSharesAsLost(walletState, anomalies).epochs.get(walletState.committed);
   const options = { policy: getEvidencePolicy(config), unreadNodes: [...storeErrors.keys()] };
-  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, locations, options);
+  const survival =
+    current === undefined || status.retired === true ? [] : assessLossTolerance(wallet, current, locations, options);
   const nodes = status.nodes.map((one) => ({
     ...one,
     backup: current && getLatestBackup(wallet, current, one.node),
     ...(storeErrors.has(one.node) ? { fault: storeErrors.get(one.node) } : { lacks: lacks.get(one.node) }),
   }));
-  context.output.result(
-    { wallet: wallet.name, ...status, nodes, survival, ...extraFields, sharedRoot: sharedClusters },
-    (width) => [
-      ...nodeLines(status, collected, width),
-      '',
-      ...stateLines(context, status, collected),
-      ...survivalLines(context, survival),
-      ...formatSharedClusterWarnings(sharedClusters),
-    ],
-  );
-  warnIfNoRedundancy(context, loadedWallet);
+  return { json: { wallet: wallet.name, ...status, nodes, survival }, status, survival, current };
 }
 
 /** Warns if one loss can destroy the wallet. Silent without quorate.yaml, which says whether the risk is accepted. */
@@ -102,9 +155,11 @@ function stateLines(
       ? describeWalletWithoutCommittedShares(lists.size < status.nodes.length)
       : `epoch ${status.committed} is committed`;
   const next = status.next === undefined ? '' : `; epoch ${status.next} is in progress`;
-  const isUsedByAllNodes = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));
+  const isUsedByAllNodes =
+    status.settled && status.nodes.length > 1 && status.nodes.every(({ lost }) => !lost.includes(status.committed));
   return [
     `${committed}${next}${isUsedByAllNodes ? ', by all nodes' : ''}`,
+    ...(status.nodeSet === undefined ? [] : wrapLines(`held by ${describeNodeSet(status.nodeSet)}`)),
     ...(status.publicKey === undefined ? [] : [`public key ${status.publicKey}`]),
     ...status.nodes
       .filter(({ contradicted }) => contradicted.length > 0)
@@ -125,7 +180,11 @@ const LOSS_LABELS: Readonly<Record<WalletLossTolerance['loss'], string>> = {
   region: 'a region',
 };
 
-function survivalLines({ output: { paint } }: CommandContext, survival: readonly WalletLossTolerance[]): string[] {
+function survivalLines(
+  { output: { paint } }: CommandContext,
+  survival: readonly WalletLossTolerance[],
+  heading: string,
+): string[] {
   if (survival.length === 0) return [];
   const verdictLabels = {
     'yes': paint.good('yes    '),
@@ -135,7 +194,7 @@ function survivalLines({ output: { paint } }: CommandContext, survival: readonly
   };
   return [
     '',
-    "According to the nodes' reports, the wallet survives the loss of:",
+    heading,
     ...survival.flatMap(({ loss, survives, reason, readBack }) =>
       wrapWithHangingIndent(
         `  ${LOSS_LABELS[loss].padEnd(15)}${verdictLabels[survives]}  `,

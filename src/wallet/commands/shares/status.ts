@@ -2,9 +2,9 @@ import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
 import { collectShareStatusStatements } from '../../shares/sync-share-status-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { reportWalletStatus } from './status-report.ts';
+import { reportKeyringStatus, reportWalletStatus } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
-import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
+import { assertNotKeyring, loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /**
  * `quorate shares status WALLET`: shows each node's progress, and the losses that the wallet survives. Reads no secret.
@@ -27,6 +27,10 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const loadedWallet = await loadConfiguredWallet(context, name, values);
+    if (loadedWallet.wallet.kind === 'keyring') {
+      if (values.export !== undefined) assertNotKeyring(loadedWallet, 'exported');
+      return reportKeyringStatus(context, loadedWallet);
+    }
     const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
     const collected = await collectShareStatusStatements(loadedWallet.wallet, reached);
     if (values.export !== undefined) {

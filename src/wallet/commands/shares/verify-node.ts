@@ -11,6 +11,7 @@ import { verifyStoredShare } from '../../shares/confirm-new-and-retire-old-share
 import { walletFinding, type WalletFinding } from '../../shares/wallet-finding.ts';
 import { loadBackupPlan } from '../../cli/load-mpc-node-config-and-keys.ts';
 import type { WalletWithConfig, MpcNodeOptionValues } from '../../cli/load-wallet.ts';
+import { assertNoLaterKeyringBackup } from '../../keyring/later-backup.ts';
 
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
 export async function verifyNodeShares(
@@ -36,14 +37,19 @@ export async function verifyNodeShares(
   };
   await runCheck('node-state', undefined, 'error', async () => {
     const { current } = await readCommittedShareEpoch(loadedWallet.wallet, node);
-    await runCheck('share', current.epoch, 'error', () => checkShare(loadedWallet.wallet, node, current));
+    const isMember = current.members.includes(node.name);
+    if (isMember) await runCheck('share', current.epoch, 'error', () => checkShare(loadedWallet.wallet, node, current));
+    else findings.push(walletFinding('share', 'note', `this node holds no share of epoch ${current.epoch}`));
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
       await runCheck('old-share', epoch, 'note', async () => {
         await readVerifiedShareHeader(loadedWallet.wallet, node, epoch);
         return [walletFinding('old-share', 'note', 'this old share is still stored, and was decrypted successfully')];
       });
     }
-    await runCheck('backup', current.epoch, 'error', () => checkBackups(context, loadedWallet, node, current, values));
+    if (isMember)
+      await runCheck('backup', current.epoch, 'error', () =>
+        checkBackups(context, loadedWallet, node, current, values),
+      );
     return [];
   });
   return findings.map((one) => ({ ...one, node: node.name }));
@@ -62,6 +68,7 @@ async function checkShare(wallet: Wallet, node: MpcNode, current: ShareEpochStat
   const descriptions = {
     commitment: 'matches its commitment',
     verifier: 'was accepted by the verifier program',
+    keyring: 'holds every key version that it lists',
     none: 'could not be checked for correctness',
   };
   return [walletFinding('share', 'ok', `its share was decrypted, and ${descriptions[check ?? 'none']}`)];
@@ -82,6 +89,11 @@ async function checkBackups(
       'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
     return listNodesWithoutBackup(wallet, current).includes(name) ? [] : [walletFinding('backup', 'note', message)];
   }
+  if (wallet.kind === 'keyring')
+    await assertNoLaterKeyringBackup(
+      { name: wallet.name, node: name, committed: current.epoch },
+      plan.folders.map(({ folder }) => folder),
+    );
   const findings: WalletFinding[] = [];
   for (const { folder } of plan.folders) {
     const offDisk = await isOnSeparateFileSystem(folder, plan.home);

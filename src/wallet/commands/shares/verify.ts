@@ -14,8 +14,15 @@ import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../c
 import { warnIfNoRedundancy } from './status-report.ts';
 import { getExitStatusForKvStoreErrors, connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
 import { verifyShareWithExternalProgram } from '../../cli/external-share-verifier.ts';
-import { type WalletWithConfig, loadConfiguredWallet, formatSharedClusterWarnings } from '../../cli/load-wallet.ts';
+import {
+  type WalletWithConfig,
+  listIndependentWallets,
+  loadConfiguredWallet,
+  selectOwnWallet,
+  formatSharedClusterWarnings,
+} from '../../cli/load-wallet.ts';
 import { loadWalletFromOptionsOrConfig } from './wallet-options-without-config-file.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 
 /**
  * `quorate shares verify WALLET`: checks all KV stores without decrypting or, with --node, decrypts that node's share.
@@ -42,17 +49,19 @@ export const command = defineCommand({
       const loadedWallet = await loadConfiguredWallet(context, name, values);
       const { reached, shared } = await connectToNodeKvStores(context, loadedWallet);
       const stores = await Promise.all(reached.map(readStoreContents));
-      const findings = await verifyWallet(
-        loadedWallet.wallet,
-        stores,
-        createCommitmentChecker(context, loadedWallet.wallet),
-        getEvidencePolicy(await context.config()),
-      );
+      const policy = getEvidencePolicy(await context.config());
+      const findings: WalletFinding[] = [];
+      for (const { wallet } of listIndependentWallets(loadedWallet)) {
+        const ownStores = stores.filter(({ node }) => wallet.nodes.has(node));
+        const own = await verifyWallet(wallet, ownStores, createCommitmentChecker(context, wallet), policy);
+        const scope = wallet.kind === 'keyring' ? omitUndefined({ node: ownStores[0]?.node }) : {};
+        findings.push(...own.map((finding) => ({ ...scope, ...finding })));
+      }
       const exit = report(context, loadedWallet, findings, shared, stores);
       context.output.say(`No share was decrypted. On each MPC node, run: quorate shares verify ${name} --node NODE`);
       return exit;
     }
-    const known = await loadWalletFromOptionsOrConfig(context, name, values);
+    const known = selectOwnWallet(context, await loadWalletFromOptionsOrConfig(context, name, values), values);
     const node = await loadMpcNodeAndLogIn(context, known, values, { reading: true });
     const stores = [await readStoreContents({ node: node.name, store: node.store })];
     const { verifyNodeShares } = await import('./verify-node.ts');

@@ -110,7 +110,7 @@ function parseInlineWallet(
     }),
   );
   return {
-    wallet: { name, threshold, nodes, ...readSafeguardsFromEnv(env) },
+    wallet: { name, threshold, nodes, ...readSafeguardsFromEnv(env), ...readMembershipFromEnv(env) },
     shareLocations: new Map([[node, location]]),
     tlsRoots,
     sharedBy: () => [],
@@ -129,6 +129,28 @@ function readSafeguardsFromEnv(env: CommandContext['env']): Omit<Wallet, 'name' 
   const program = env['QUORATE_SHARE_VERIFIER'] ?? '';
   const verifier = program === '' ? undefined : { program, readsShare: true };
   return { formerKeys, backups, ...omitUndefined({ publicKey, verifier }) };
+}
+
+function readMembershipFromEnv(env: CommandContext['env']): Pick<Wallet, 'kind' | 'nodeSets'> {
+  const kind = env['QUORATE_WALLET_KIND'] ?? '';
+  if (kind === 'keyring') return { kind };
+  if (kind !== '') throw new QuorateError('usage', 'QUORATE_WALLET_KIND must be keyring, or not set');
+  const nodeSets = splitWords(env['QUORATE_NODE_SETS']).map((word) => {
+    const [, firstEpoch, threshold, names = ''] = /^(\d{1,10}):(\d{1,3}):(.+)$/.exec(word) ?? [];
+    return { firstEpoch: Number(firstEpoch), threshold: Number(threshold), nodes: names.split(',').sort() };
+  });
+  const isValid = nodeSets.every(
+    ({ firstEpoch, threshold, nodes }, index) =>
+      (index === 0 ? firstEpoch === 1 : firstEpoch > (nodeSets[index - 1]?.firstEpoch ?? 0)) &&
+      threshold >= 1 &&
+      new Set(nodes.filter(isWalletName)).size === nodes.length &&
+      nodes.length >= Math.max(2, threshold),
+  );
+  if (isValid) return nodeSets.length === 0 ? {} : { nodeSets };
+  throw new QuorateError(
+    'usage',
+    'QUORATE_NODE_SETS takes FIRST-EPOCH:THRESHOLD:NODE,NODE for each set from epoch 1 on, separated by spaces',
+  );
 }
 
 function splitWords(variable = ''): readonly string[] {
