@@ -6,7 +6,7 @@ import {
   createCheckIdForObject,
 } from '../core/diagnostic-finding.ts';
 import { formatDuration } from '../core/duration.ts';
-import { isQuorateError } from '../core/errors.ts';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';
 
@@ -16,6 +16,9 @@ export const BLOCKLIST_TEST_ENTRY_NAME = 'trial';
 
 /** The proxies' map file of blocked networks, each with the name of its source list. */
 export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
+
+/** Larger than the limit of one list: the map merges all lists, and repeats a list's name on every line. */
+export const MAX_BLOCKLIST_MAP_BYTES = 256 << 20;
 
 /** A source of addresses to block. */
 export interface BlocklistSource {
@@ -98,7 +101,10 @@ export async function refreshBlocklists(
   return { refused, findings };
 }
 
-/** Renders an HAProxy map file. A network that is in several lists is attributed to the first. */
+/**
+ * Renders an HAProxy map file. A network that is in several lists is attributed to the first.
+ * @throws QuorateError `file-invalid` if the next refresh could not read the file.
+ */
 export function renderBlocklistMap(blocked: BlockedNetworks): string {
   const seen = new Set<string>();
   const lines: string[] = [];
@@ -108,6 +114,15 @@ export function renderBlocklistMap(blocked: BlockedNetworks): string {
       seen.add(network);
       lines.push(`${network} ${name}\n`);
     }
+  }
+  if (lines.reduce((size, line) => size + line.length, 0) > MAX_BLOCKLIST_MAP_BYTES) {
+    throw new QuorateError(
+      'file-invalid',
+      `the blocklist map would be larger than ${MAX_BLOCKLIST_MAP_BYTES >> 20} MiB`,
+      {
+        hint: 'The previous map stays in effect. Use fewer or shorter blocklists.',
+      },
+    );
   }
   return lines.join('');
 }

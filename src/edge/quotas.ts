@@ -30,15 +30,19 @@ export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
  */
 export function buildRateLimitQuotaRequests(edge: EdgeProxyTopology): readonly Write[] {
   const nodes = getMaxClientsPerIpAddress(edge);
-  const quota = (name: string, path: string, perNode: number): Write => ({
-    path: `sys/quotas/rate-limit/${name}`,
-    data: { path, rate: perNode * nodes, interval: INTERVAL },
-  });
+  const names = new Set<string>();
+  const quota = (preferredName: string, path: string, perNode: number): Write => {
+    // Different paths can give the same name, such as a/b and a-b, and a plan may write each quota only once.
+    let name = preferredName;
+    for (let number = 2; names.has(name); number += 1) name = `${preferredName}-${number}`;
+    names.add(name);
+    return { path: `sys/quotas/rate-limit/${name}`, data: { path, rate: perNode * nodes, interval: INTERVAL } };
+  };
   return [
     { path: 'sys/quotas/config', data: { rate_limit_exempt_paths: RATE_LIMIT_EXEMPT_PATHS } },
     quota('quorate-all', '', REQUESTS_PER_MINUTE_PER_NODE),
     ...edge.classes.flatMap(({ name, perNode, paths }) =>
-      paths.map((path) =>
+      [...new Set(paths)].map((path) =>
         quota(`quorate-${name}-${path.replaceAll(/[^\w.-]+/g, '-').replace(/-$/, '')}`, path, perNode),
       ),
     ),

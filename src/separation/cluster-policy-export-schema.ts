@@ -1,5 +1,7 @@
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
+import { sanitiseLogText } from '../core/sanitise-log-text.ts';
+import { isRecord } from '../vault/responses/field-reader.ts';
 
 /** The format version that `quorate separation export` writes. See docs/format-separation.md. */
 export const CLUSTER_POLICY_EXPORT_FORMAT = 'quorate-separation/2';
@@ -170,9 +172,38 @@ export function isLegacyPolicyExport({ format }: ClusterPolicyExport): boolean {
   return format === LEGACY_EXPORT_FORMAT;
 }
 
-/** Serialises an export. The signature covers exactly this text. */
+/**
+ * Serialises an export. The signature covers exactly this text.
+ * @throws QuorateError `document-invalid` if `quorate separation prove` could not read the text.
+ */
 export function serialiseClusterPolicyExport(value: ClusterPolicyExport): string {
-  return `${JSON.stringify(value, undefined, 1)}\n`;
+  const [issue] = v.safeParse(exportSchema, value, { abortEarly: true }).issues ?? [];
+  if (issue !== undefined) {
+    const problem =
+      issue.type === 'max_length' ? `is longer than ${String(issue.requirement)} characters` : 'is not valid';
+    throw new QuorateError('document-invalid', `cannot export ${value.cluster}: ${describeField(issue)} ${problem}`, {
+      hint: 'No file was written. Change or delete that item on the server, and export again.',
+    });
+  }
+  const content = `${JSON.stringify(value, undefined, 1)}\n`;
+  if (Buffer.byteLength(content) <= MAX_POLICY_EXPORT_BYTES) return content;
+  throw new QuorateError(
+    'document-invalid',
+    `the policy export of ${value.cluster} would be larger than ${MAX_POLICY_EXPORT_BYTES >> 20} MiB`,
+    {
+      hint: 'No file was written. Delete unused tokens, entities and policies, and export again.',
+    },
+  );
+}
+
+/** Formats an invalid field's path with the names of list items, because there is no file to look their positions up in. */
+function describeField({ path = [] }: { readonly path?: readonly v.IssuePathItem[] | undefined }): string {
+  const segments = path.map(({ key, value }) => {
+    const item = typeof key === 'number' && isRecord(value) ? value : {};
+    const name = [item['name'], item['accessor'], item['path']].find((one) => typeof one === 'string');
+    return sanitiseLogText(name === '' ? 'root' : (name ?? String(key)));
+  });
+  return segments.join('.');
 }
 
 /**

@@ -1,6 +1,11 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import * as v from 'valibot';
+import {
+  rootTokenPlanSchema,
+  validateRootTokenPlan,
+} from '../../src/ceremony-protocol/scripts/root-token-plan-schema.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { resolveEdgeProxyTopology, type EdgeProxyTopology } from '../../src/edge/proxy-topology.ts';
@@ -29,6 +34,21 @@ async function edgeOf(
 }
 
 describe('an edge', () => {
+  it('has a quota plan that quorate root-token accepts, also if paths give the same name', async () => {
+    const paths = ['db/creds/app', 'db/creds/app*', 'db-creds/app', 'db/creds/app'];
+    const writes = buildRateLimitQuotaRequests(await edgeOf({ limits: { credentials: { paths } } }));
+    const plan = v.parse(
+      rootTokenPlanSchema,
+      writes.map((write) => ({ action: 'write', ...write })),
+    );
+    expect(validateRootTokenPlan(plan)).toEqual([]);
+    expect(writes.slice(-3).map(({ path, data }) => [path, data['path']])).toEqual([
+      ['sys/quotas/rate-limit/quorate-credentials-db-creds-app', 'db/creds/app'],
+      ['sys/quotas/rate-limit/quorate-credentials-db-creds-app-2', 'db/creds/app*'],
+      ['sys/quotas/rate-limit/quorate-credentials-db-creds-app-3', 'db-creds/app'],
+    ]);
+  });
+
   it('has safe defaults where quorate.yaml says nothing of it', async () => {
     const edge = await edgeOf(undefined);
     expect(edge.leaderPort).toBe(8200);

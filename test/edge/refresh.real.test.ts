@@ -96,4 +96,10 @@ describe('quorate edge refresh', () => {
     await haproxy.stop();
     expect(await run()).toEqual({ status: 5, faults: ['list "reputation"', 'HAProxy'] });
   });
+
+  it('reads its own map file, which may be larger than any one list', async () => {
+    const line = `2001:db8:1111:2222:3333:4444:5555:6666 ${'a'.repeat(63)}\n`;
+    await writeFile(join(haproxy.folder, 'refused.map'), line.repeat(Math.ceil((65 << 20) / line.length)));
+    expect(await run()).toEqual({ status: 5, faults: ['list "reputation"', 'HAProxy'] });
+  });
 });

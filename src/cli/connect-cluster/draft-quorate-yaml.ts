@@ -12,6 +12,7 @@ import {
 import { QuorateError } from '../../core/errors.ts';
 import { readTlsVariables, readVaultVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
+import { parseServerAddress } from '../../vault/http/address.ts';
 import { parseCertificatePin } from '../../vault/http/tls.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
@@ -71,7 +72,7 @@ function describeServers(selection: ClusterSelection, env: Environment, cwd: str
     ...describeTls(first, cwd),
     peers: settings.map(({ address, pin, serverName }, index) => ({
       name: `address-${index + 1}`,
-      address: withScheme(address),
+      address: toConfigAddress(address),
       ...(pin === undefined ? {} : { pin: `sha256:${parseCertificatePin(pin)}` }),
       ...omitUndefined({ 'server-name': serverName }),
     })),
@@ -100,6 +101,9 @@ function describeTls(
 }
 
 /** Converts an address as `bao` accepts it to the form used in quorate.yaml. */
-function withScheme(address: string): string {
-  return (/^[a-z]+:\/\//i.test(address) ? address : `https://${address}`).replace(/\/+$/, '');
+function toConfigAddress(address: string): string {
+  const { kind, origin, base } = parseServerAddress(address);
+  const typed = (/^[a-z]+:\/\//i.test(address) ? address : `https://${address}`).replace(/\/+$/, '');
+  // quorate.yaml allows no capital scheme, space or query, which an address from a browser may have.
+  return kind === 'unix' || /^https?:[^\s?#@]+$/.test(typed) ? typed : `${origin}${base}`;
 }

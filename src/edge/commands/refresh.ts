@@ -23,6 +23,7 @@ import {
   refreshBlocklists,
   BLOCKLIST_MAP_FILE,
   renderBlocklistMap,
+  MAX_BLOCKLIST_MAP_BYTES,
   type BlocklistSource,
 } from '../blocklist.ts';
 import { replaceHaproxyMap } from '../haproxy-runtime-api.ts';
@@ -61,7 +62,7 @@ export const command = defineCommand({
     }
     const file = resolve(context.cwd, values.file ?? BLOCKLIST_MAP_FILE);
     const previous = parseBlocklistMap(
-      await readTextFile(file, MAX_BLOCKLIST_BYTES).catch((error: unknown) => {
+      await readTextFile(file, MAX_BLOCKLIST_MAP_BYTES).catch((error: unknown) => {
         if (isQuorateError(error, 'file-missing')) return '';
         throw error;
       }),

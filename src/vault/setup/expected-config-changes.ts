@@ -16,6 +16,8 @@ const FOLDER = 'setups';
 /** Upper bound for a setup's duration. Later changes with the same token are not attributed to the setup. */
 const MAX_SETUP_DURATION_MS = 15 * 60_000;
 const MAX_SETUP_FILE_BYTES = 1 << 20;
+/** A larger setup writes several files, so that each stays below the size limit with paths of up to 1,000 bytes. */
+const MAX_PATHS_PER_FILE = 1000;
 
 const text = v.pipe(v.string(), v.minLength(1));
 const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
@@ -56,9 +58,12 @@ export async function writeExpectedConfigChanges(
   const time = new Date().toISOString();
   const folder = join(records, FOLDER);
   await ensurePrivateFolder(folder);
-  const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
-  const announcement: SetupAnnouncement = { version: 1, command, time, paths, login: hashes };
-  await writeNewFile(join(folder, name), `${JSON.stringify(announcement, undefined, 2)}\n`);
+  for (let start = 0; start < paths.length; start += MAX_PATHS_PER_FILE) {
+    const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
+    const part = paths.slice(start, start + MAX_PATHS_PER_FILE);
+    const announcement: SetupAnnouncement = { version: 1, command, time, paths: part, login: hashes };
+    await writeNewFile(join(folder, name), `${JSON.stringify(announcement, undefined, 2)}\n`);
+  }
   return undefined;
 }
 

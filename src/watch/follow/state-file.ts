@@ -40,9 +40,12 @@ export async function readWatchState(file: string): Promise<State | undefined> {
 }
 
 /**
- * Replaces the state file atomically, so that a crash leaves the old or the new state.
+ * Replaces the state file atomically, so that a crash leaves the old or the new state. Keeps the old state while the new
+ * one is too large to read, as with many huge pending requests: an error would let a client stop the monitoring, whereas
+ * the old state only makes a restart read entries again.
  * @throws as files do.
  */
 export async function writeWatchState(file: string, state: State): Promise<void> {
-  await replaceFile(file, JSON.stringify({ version: 1, ...state }));
+  const text = JSON.stringify({ version: 1, ...state });
+  if (Buffer.byteLength(text) <= MAX_STATE_BYTES) await replaceFile(file, text);
 }

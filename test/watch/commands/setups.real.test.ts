@@ -48,6 +48,21 @@ describe(`what a setup leaves word of, on ${SERVER}`, () => {
       ]);
     });
 
+    it('is no alert for a setup with more paths than one file may hold', async () => {
+      const { live, call, admin } = prepared();
+      const folder = await folderOf(live);
+      const paths = [...Array.from({ length: 30_000 }, (_, index) => `${PATH}-${index}`), PATH];
+      const found = await foundIn(
+        live,
+        async () => {
+          await writeExpectedConfigChanges(join(folder, 'records'), sessionAt(live, admin), { command, paths });
+          for (const path of [`${PATH}-0`, PATH, OTHERS]) await change(call, admin, path);
+        },
+        folder,
+      );
+      expect(briefly(found)).toEqual([`configuration: policy changed: update ${OTHERS}`]);
+    });
+
     it('excuses nobody else, whatever is written into the folder', async () => {
       const { live, call, admin } = prepared();
       const folder = await folderOf(live);
