@@ -8,6 +8,7 @@ node: north
 backup: /mnt/backup/treasury-north-epoch-2-5c1f09aa # its manifest lists the custodians
 # home: /var/lib/quorate          # the node's folder
 # trial: true                     # only decrypt and verify the backup; store no share
+# samples: samples.jsonl          # for a keyring: sealed records that the backup must open
 # go-back: true                   # the backup is from an earlier epoch, to which all nodes revert
 administrator:
   name: Erin Example

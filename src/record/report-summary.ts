@@ -19,6 +19,7 @@ const PURPOSES = new Map([
   ['restore-snapshot', 'restore a snapshot of'],
   ['recover', 'recover'],
   ['restore-share', "open the backup of an MPC node's key share for"],
+  ['recover-node', 'recover a lost MPC node of'],
 ]);
 
 /** Error codes that mean the participants stopped the ceremony. All others are failures. */

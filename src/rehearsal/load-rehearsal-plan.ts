@@ -38,6 +38,11 @@ export async function loadRehearsalPlan(scriptFile: CeremonyScriptFile | undefin
       hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores no share, or try quorate rehearse --scenario wallet.',
     });
   }
+  if (script.ceremony === 'recover-node') {
+    throw new QuorateError('usage', 'a recover-node script needs real backups, so it cannot be rehearsed', {
+      hint: 'Check it on the new machine with quorate ceremony check --live, or try quorate rehearse --scenario wallet.',
+    });
+  }
   if (script.ceremony !== 'init')
     return { init: { ...init, people: [] }, isOwnInit: false, ceremony: script, namespace };
   const userInit = script as InitScript;

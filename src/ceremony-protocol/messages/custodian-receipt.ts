@@ -75,6 +75,8 @@ const receiptBodySchema = v.strictObject({
   proof: v.optional(v.strictObject({ salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/)), ciphertext: digest })),
   /** A backup piece, which only the invitation's recipient key decrypts. */
   piece: v.optional(v.strictObject({ enc: base64, ciphertext: base64 })),
+  /** The pieces of several backups, each with the hash of its manifest. `x` and `fingerprint` describe the first. */
+  pieces: v.optional(v.array(v.strictObject({ manifest: digest, enc: base64, ciphertext: base64 }))),
 });
 
 export type CustodianReceiptBody = v.InferOutput<typeof receiptBodySchema>;
@@ -150,6 +152,8 @@ export function formatPeerResponsesToSubmittedShare({ said, give, step }: Custod
     if (answer === 'elsewhere') {
       if (give === 'backup-piece')
         return `the passphrase part matches the backup manifest, and was encrypted to ${peer}`;
+      if (give === 'backup-pieces')
+        return `the passphrase parts match the backup manifests, and were encrypted to ${peer}`;
       return give === 'proof'
         ? "new share decrypted on the custodian's machine"
         : 'the share matches the roster; this step does not send it';

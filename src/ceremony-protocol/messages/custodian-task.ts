@@ -20,6 +20,17 @@ const message = v.strictObject({
   single: v.boolean(),
 });
 
+const backupPieceRequest = v.strictObject({
+  nonce,
+  recipient: v.pipe(v.string(), v.maxLength(200)),
+  /** The node's signature of the nonce, the recipient and the manifest. */
+  signature: v.pipe(v.string(), v.base64()),
+  manifest: v.strictObject({ text: v.string(), signature: v.string() }),
+  messages: v.pipe(v.array(message), v.minLength(1)),
+});
+
+export type BackupPieceRequest = v.InferOutput<typeof backupPieceRequest>;
+
 export const custodianTaskSchema = v.variant('give', [
   /** Submit the share to each of these peers that is sealed. */
   v.strictObject({ give: v.literal('unseal'), nonce, peers: v.pipe(v.array(peerName), v.minLength(1)) }),
@@ -33,18 +44,21 @@ export const custodianTaskSchema = v.variant('give', [
   /** Decrypt an issued share on the holder's machine. Nothing is sent. */
   v.strictObject({ give: v.literal('proof'), nonce, messages: v.pipe(v.array(message), v.minLength(1)) }),
   /** Return a backup piece, encrypted to a key that the restoring MPC node holds in memory for this invitation. */
+  v.strictObject({ give: v.literal('backup-piece'), ...backupPieceRequest.entries }),
+  /** Return the custodian's pieces of several backups of one MPC node. Each request has its own key and signature. */
   v.strictObject({
-    give: v.literal('backup-piece'),
+    give: v.literal('backup-pieces'),
     nonce,
-    recipient: v.pipe(v.string(), v.maxLength(200)),
-    /** The node's signature of the nonce, the recipient and the manifest. */
-    signature: v.pipe(v.string(), v.base64()),
-    manifest: v.strictObject({ text: v.string(), signature: v.string() }),
-    messages: v.pipe(v.array(message), v.minLength(1)),
+    requests: v.pipe(v.array(backupPieceRequest), v.minLength(1)),
   }),
 ]);
 
 export type CustodianTask = v.InferOutput<typeof custodianTaskSchema>;
+
+export type BackupPieceTask = Extract<CustodianTask, { give: 'backup-piece' | 'backup-pieces' }>;
+
+export const isBackupPieceTask = (task: CustodianTask): task is BackupPieceTask =>
+  task.give === 'backup-piece' || task.give === 'backup-pieces';
 
 /** Returns the key operation that the shares are for, or undefined for an unseal or a task that sends no share. */
 export function getRequestedKeyOperationKind(

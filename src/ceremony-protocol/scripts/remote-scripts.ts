@@ -4,6 +4,7 @@ import { type DrillScript, DRILL_FORMAT } from './drill.ts';
 import { type InitScript, INIT_FORMAT } from './init.ts';
 import { readScriptKind, parseScript } from './parse-script.ts';
 import { type RecoverScript, RECOVER_FORMAT } from './recover.ts';
+import { type RecoverNodeScript, RECOVER_NODE_FORMAT } from './recover-node.ts';
 import { type RestartScript, RESTART_FORMAT } from './restart.ts';
 import { type RestoreMpcShareScript, RESTORE_SHARE_FORMAT } from './restore-share.ts';
 import { type RestoreSnapshotScript, RESTORE_SNAPSHOT_FORMAT } from './restore-snapshot.ts';
@@ -29,6 +30,7 @@ export type RemoteScript =
   | RotateRecoveryKeyScript
   | RestoreSnapshotScript
   | RecoverScript
+  | RecoverNodeScript
   | RestoreMpcShareScript;
 
 const REMOTE_FORMATS: readonly ScriptFormat<RemoteScript>[] = [
@@ -42,6 +44,7 @@ const REMOTE_FORMATS: readonly ScriptFormat<RemoteScript>[] = [
   ROTATE_RECOVERY_KEY_FORMAT,
   RESTORE_SNAPSHOT_FORMAT,
   RECOVER_FORMAT,
+  RECOVER_NODE_FORMAT,
   RESTORE_SHARE_FORMAT,
 ];
 

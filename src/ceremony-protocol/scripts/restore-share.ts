@@ -19,6 +19,8 @@ const restoreMpcShareScriptSchema = v.strictObject({
   'go-back': v.optional(v.boolean(), false),
   /** Decrypts and verifies the backup without storing the share. */
   'trial': v.optional(v.boolean(), false),
+  /** For a keyring: a file with sealed records that the backup must open. */
+  'samples': v.optional(scriptFilePathSchema),
 });
 
 export type RestoreMpcShareScript = v.InferOutput<typeof restoreMpcShareScriptSchema>;

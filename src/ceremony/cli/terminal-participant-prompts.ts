@@ -178,6 +178,19 @@ export function createTerminalParticipantPrompts(
       );
     },
 
+    async withCustodianKey(who, work) {
+      const promptDetails = { owner: who, object: 'the other backup pieces' };
+      const gpg = makeCancelRetryable(context, disableTerminalEchoExceptForGpg(context, programs.gpg, promptDetails));
+      const keys = await (await import('../../custodian/cli/custodian-keys.ts')).openCustodianKeys(context);
+      try {
+        await work(async (message) =>
+          (await keys.isRecipient(message)) ? keys.decrypt(message) : gpg.decrypt(message, gpgOptions(who)),
+        );
+      } finally {
+        keys.close();
+      }
+    },
+
     async newPassword(question) {
       for (;;) {
         const first = await prompts.secret(question);

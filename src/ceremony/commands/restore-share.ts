@@ -23,6 +23,10 @@ export const command = defineCommand({
     'trial': {
       description: 'decrypt and verify the backup as a restore would, and report the result, but store no share',
     },
+    'samples': {
+      value: 'FILE',
+      description: 'for a keyring: sealed records that the backup must open; required with --trial',
+    },
     'go-back': {
       description: "restore an earlier key share version (epoch); all the wallet's MPC nodes must revert to it",
     },
@@ -62,6 +66,7 @@ export const command = defineCommand({
       'backup': resolve(context.cwd, values.backup),
       'go-back': values['go-back'],
       'trial': values.trial,
+      'samples': values.samples && resolve(context.cwd, values.samples),
       // A namespace from the environment is that of the MPC node's KV store, not a sealable namespace.
       'namespace': undefined,
     };

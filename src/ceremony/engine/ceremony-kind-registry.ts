@@ -64,6 +64,10 @@ const KINDS = {
     summary: "restore an MPC node's key share from its backup, with the backup's custodians",
     load: async () => (await import('../kinds/restore-share.ts')).restoreMpcShareCeremony,
   },
+  'recover-node': {
+    summary: "recover a lost MPC node's wallets and keyrings, and revoke its logins",
+    load: async () => (await import('../kinds/recover-node.ts')).recoverNodeCeremony,
+  },
 } as const satisfies Record<string, KindEntry>;
 
 type KindName = keyof typeof KINDS;

@@ -5,6 +5,7 @@ import type { SealStatus } from '../../vault/cluster/peer.ts';
 import type { Wallet } from '../../wallet/shares/share-version-state.ts';
 import type { MpcNode } from '../../wallet/shares/mpc-node-types.ts';
 import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
+import type { ReplacementMachine, ReplacementMachineSelector } from '../kinds/recover-node/replacement-machine.ts';
 import type { CeremonyDependencies } from './ceremony-dependencies.ts';
 import type { ParticipantInteraction } from '../people/participant-prompts.ts';
 import type { RecordEvent, RecordLine } from '../../record/events.ts';
@@ -26,6 +27,8 @@ export interface MpcWalletNode {
   readonly node: MpcNode;
   /** The name of the node's cluster in quorate.yaml. */
   readonly cluster: string | undefined;
+  /** The absolute paths of the node's `copies`. */
+  readonly backupFolders: readonly string[];
   readonly openpgp: OpenPgp;
 }
 
@@ -54,6 +57,8 @@ export interface CeremonyContext extends ClusterAccess {
    * exits.
    */
   readonly walletNode?: (choice: MpcWalletNodeSelector) => Promise<MpcWalletNode>;
+  /** Gives access to this machine as the replacement of a lost MPC node. */
+  readonly replacementMachine?: (choice: ReplacementMachineSelector) => Promise<ReplacementMachine>;
   /** Starts temporary servers on this machine, for opening snapshots. */
   readonly temporaryServers?: TemporaryServers;
 }
@@ -70,6 +75,7 @@ export type PreflightContext = Pick<
   | 'enter'
   | 'scriptFolder'
   | 'walletNode'
+  | 'replacementMachine'
   | 'temporaryServers'
 > & {
   /** Set if custodians take part from their own machines. A check without a ceremony sends no invitations. */

@@ -34,6 +34,7 @@ import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-re
 import { isRunningWithoutToken } from '../root-generation/unauthenticated-endpoints.ts';
 import { applyCorrectedRestartCommand, buildRestartCommandEvents } from './corrected-restart-command.ts';
 import { type DrillSummary, summariseDrill } from '../../record/drill-results.ts';
+import { type NodeRecoverySummary, summariseNodeRecovery } from '../../record/node-recovery-results.ts';
 import { withRecordFolderLock } from './record-folder-lock.ts';
 import {
   findUnrecordedParticipants,
@@ -76,6 +77,7 @@ export interface CeremonyOutcome {
   readonly signers: readonly string[];
   readonly issued?: readonly IssuedShareSet[];
   readonly drill?: DrillSummary;
+  readonly recovery?: NodeRecoverySummary;
 }
 
 interface StartOptions {
@@ -368,7 +370,15 @@ function listParticipantEvents(
 
 function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): CeremonyOutcome {
   const signers = listParticipants(lines).map(({ name }) => name);
-  return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines), ...summariseDrill(lines) };
+  return {
+    folder,
+    result: 'complete',
+    head: last,
+    signers,
+    ...summariseIssuedShares(lines),
+    ...summariseDrill(lines),
+    ...summariseNodeRecovery(lines),
+  };
 }
 
 /** Lists the output files that the record refers to. */

@@ -23,6 +23,8 @@ import type {
 } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-backup-passphrase.ts';
+import { checkKeyringRestore } from './restore-share/keyring-checks.ts';
+import { openAndRecordSamples } from './restore-share/keyring-samples.ts';
 import { type RestoreMpcShareScript, RESTORE_SHARE_FORMAT } from '../../ceremony-protocol/scripts/restore-share.ts';
 
 /** Restores an MPC node's key share from its backup, on that node. No other node's share is involved. */
@@ -82,6 +84,7 @@ async function preflight(script: RestoreMpcShareScript, run: PreflightContext): 
       : []),
     ...(script.trial ? listTrialNotices(target) : checkShareIsLost(script, target)),
     ...(script.trial || !target.isPresent ? checkBackupEpoch(script, target) : []),
+    ...(await checkKeyringRestore(script, run, target)),
   ];
 }
 
@@ -179,6 +182,13 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
       try {
         await collectBackupPassphrasePieces(run, target, pieces);
         saltedShare = await decryptBackup(target.openpgp, target.signed.manifest, target.shares, [...pieces.values()]);
+        if (script.samples !== undefined)
+          await openAndRecordSamples(
+            run,
+            target.signed.manifest.header,
+            saltedShare,
+            resolve(run.scriptFolder, script.samples),
+          );
         // The recorded check completes a trial, so everything that can fail comes first.
         if (script.trial) {
           const trial = { custodians: [...pieces.keys()], goesBack: script['go-back'] };
@@ -216,7 +226,11 @@ function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
     who: 'administrator',
     done: (run) => findRecordedChecks(run.events, READ_BACK_CHECK).length > 0,
     async run(run) {
-      const { isPresent, signed } = await inspectBackup(script, run);
+      const {
+        isPresent,
+        signed,
+        wallet: { kind },
+      } = await inspectBackup(script, run);
       if (!isPresent) {
         throw new QuorateError('share-undecryptable', `${script.node} cannot read the share that was just stored`, {
           hint: "Find out what else writes to the MPC node's KV store, then resume the ceremony.",
@@ -230,6 +244,14 @@ function readBackStep(script: RestoreMpcShareScript): CeremonyStep {
         finding: `${script.node} can read its key share of epoch ${epoch}`,
       });
       const { wallet, node } = script;
+      if (kind === 'keyring') {
+        run.people.say(
+          script['go-back']
+            ? `  Next, commit and back up the keyring: quorate shares refresh ${wallet} --node ${node}`
+            : `  Next, start ${node}. If its old disk may be compromised, rotate the keyring, and reseal the records.`,
+        );
+        return;
+      }
       run.people.say(
         script['go-back']
           ? `  Next, revert every other MPC node to key share version (epoch) ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +

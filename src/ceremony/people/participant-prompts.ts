@@ -93,6 +93,14 @@ export interface ParticipantInteraction {
   prove(share: IssuedShare): Promise<ShareDecryptionConfirmation>;
   /** Decrypts a message that is encrypted to the administrator, such as the root token. */
   decrypt(label: string, message: Uint8Array, pgpFingerprint: string | undefined): Promise<Secret>;
+  /**
+   * Lends `work` a function that decrypts a custodian's messages, for which their key is unlocked only once. Absent if
+   * each message must be submitted separately.
+   */
+  withCustodianKey?(
+    who: string,
+    work: (decrypt: (message: Uint8Array) => Promise<Secret>) => Promise<void>,
+  ): Promise<void>;
   /** Prompts twice for a new password. */
   newPassword(question: string): Promise<Secret>;
   password(question: string): Promise<Secret>;

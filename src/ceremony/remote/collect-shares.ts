@@ -68,7 +68,7 @@ interface RemoteCollectionOptions {
   readonly generation?: number | undefined;
   look(held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus>;
   /** An extra check of a verified receipt before it is saved. Throws to reject the receipt. */
-  readonly admit?: (receipt: CustodianReceiptBody) => Promise<void>;
+  readonly admit?: (receipt: CustodianReceiptBody, sshFingerprint: string | undefined) => Promise<void>;
 }
 
 interface RemoteCollectionResult {
@@ -248,7 +248,7 @@ async function processReceipt(
       return;
     }
     verifyCustodianReceipt(run, invitation, signers, held, receipt, key);
-    await admit?.(receipt.body);
+    await admit?.(receipt.body, key);
     await saveCustodianReceipt(run, receipt, key ?? '');
     held.push(receipt.body);
     run.people.say(`  receipt of ${who}: ${formatPeerResponsesToSubmittedShare(receipt.body).join('; ')}`);

@@ -121,6 +121,7 @@ function buildTicketRules(
     case 'nothing':
     case 'proof':
     case 'backup-piece':
+    case 'backup-pieces':
       return statusRules;
   }
 }

@@ -68,12 +68,14 @@ function listAllowedUses(script: RemoteScript): readonly Use[] {
       return ['rotation', 'decrypt', 'verification', 'drill'];
     case 'restore-share':
       return ['backup-piece'];
+    case 'recover-node':
+      return ['backup-pieces'];
   }
 }
 
 /** Reports whether the script's text determines who has access afterwards. */
 export const changesAccess = ({ ceremony }: RemoteScript): boolean =>
-  !['unseal', 'seal', 'drill', 'restart', 'restore-share'].includes(ceremony);
+  !['unseal', 'seal', 'drill', 'restart', 'restore-share', 'recover-node'].includes(ceremony);
 
 /** A cluster's unseal goes on to its namespaces. Every other script has exactly one target. */
 function isNamespaceInScript(namespace: string | undefined, { script, namespaces }: OwnFacts): boolean {
@@ -93,6 +95,13 @@ function examineTask({ task, namespace }: ShareRequest, own: OwnFacts, server: S
       const { wallet = '', node = '' } = script.ceremony === 'restore-share' ? script : {};
       const backup = own.backup?.wallet === wallet && own.backup.node === node;
       return [{ use: 'backup-piece', share, wallet, node }, { backup }];
+    }
+    case 'backup-pieces': {
+      const { wallets, node = '' } = script.ceremony === 'recover-node' ? script : {};
+      const { backups = [] } = own;
+      const backup =
+        backups.length > 0 && backups.every((one) => one.node === node && (wallets?.includes(one.wallet) ?? true));
+      return [{ use: 'backup-pieces', share, wallets: backups.map(({ wallet }) => wallet), node }, { backup }];
     }
     case 'unseal':
       return examineUnseal(task.peers, namespace, own, server);

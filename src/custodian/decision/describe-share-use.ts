@@ -32,6 +32,8 @@ export function describeShareUse(use: ShareUse, target: string): string {
       return `${sent}, to generate a root token. You are trusting one machine: with this token, the administrator can read and change everything in ${target}. The server does not limit the token to the script's plan; only its audit log shows what was done.`;
     case 'backup-piece':
       return `Your part of the backup passphrase will be encrypted to the MPC node ${use.node} of ${use.wallet}. With enough parts, that node can read the key share in its backup, even if the script says that this is a trial.`;
+    case 'backup-pieces':
+      return `Your parts of the backup passphrases of ${use.wallets.join(', ')} will be encrypted to the MPC node ${use.node}. With enough parts, that node can read the key shares and keys in these backups.`;
   }
 }
 

@@ -34,6 +34,8 @@ export interface OwnFacts {
   readonly share: ShareOrigin;
   /** The backup whose request a node's key in the custodian's quorate.yaml has signed. */
   readonly backup?: { readonly wallet: string; readonly node: string };
+  /** The same for an invitation with several backups: all those of which this custodian has a piece. */
+  readonly backups?: readonly { readonly wallet: string; readonly node: string }[];
 }
 
 export type SealFacts = Pick<SealStatus, 'recoverySeal' | 'migration' | 'clusterId'>;
@@ -84,4 +86,5 @@ export type ShareUse = { readonly share: ShareOrigin } & (
   | ({ readonly use: 'root-key-only' } & KeyOperation)
   | { readonly use: 'root-token'; readonly nonce: string }
   | { readonly use: 'backup-piece'; readonly wallet: string; readonly node: string }
+  | { readonly use: 'backup-pieces'; readonly wallets: readonly string[]; readonly node: string }
 );

@@ -68,9 +68,10 @@ async function hasEntry(path: string): Promise<boolean> {
 /**
  * Issues a secret id into a new file with mode 0600. The file is created first, so most file errors occur before a secret id
  * exists; after a later error the secret id is destroyed.
+ * @returns the secret id's accessor, if the server reports one.
  * @throws QuorateError as `writeNewFileWithCallback` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
  */
-export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<void> {
+export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<string | undefined> {
   const { node, session, rolePath, file, signingKey } = target;
   if (signal.aborted) throw new QuorateError('cancelled', `cancelled before a secret id was issued for ${node}`);
   await ensurePrivateFolder(dirname(file));
@@ -87,6 +88,7 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
       }
       await handle.writeFile(secretId);
     });
+    return accessor;
   } catch (error) {
     if (accessor !== undefined) await destroySecretId(target, accessor);
     throw error;

@@ -44,7 +44,9 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
   return JSON.parse(ended.stdout) as Rehearsal;
 }
 
-const OTHER_KINDS = listCeremonyKinds().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
+const OTHER_KINDS = listCeremonyKinds().flatMap(({ name }) =>
+  ['init', 'restore-share', 'recover-node'].includes(name) ? [] : [name],
+);
 
 describe('a rehearsal', { concurrent: true }, () => {
   it.each(sample(`kinds on ${FLAVOUR}`, OTHER_KINDS, 2))('runs the template of %s to its end', async (kind) => {

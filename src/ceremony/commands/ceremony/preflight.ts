@@ -4,7 +4,7 @@ import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-c
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { createCeremonyDependencies } from '../../cli/common-options.ts';
 import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
-import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
+import { createLazyMpcNodeLoader, createLazyReplacementMachine } from './lazy-mpc-node-loader.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
 
@@ -32,6 +32,7 @@ export async function runLivePreflight(
       tools,
       scriptFolder,
       walletNode,
+      replacementMachine: createLazyReplacementMachine(context, {}),
       temporaryServers: createLazyTemporaryServerLauncher(context),
       signal: context.signal,
       ...(isRemote ? { remote: true } : {}),

@@ -17,7 +17,7 @@ import type { RemoteCustodianExchange } from './remote-custodian-exchange.ts';
 import { installNewRoster } from './update-custodian-roster-file.ts';
 import { type ShareSource, parseShareSources } from '../../../custodian/cli/share-sources.ts';
 import { createLazyTemporaryServerLauncher } from './temporary-vault-server-launcher.ts';
-import { createLazyMpcNodeLoader } from './lazy-mpc-node-loader.ts';
+import { createLazyMpcNodeLoader, createLazyReplacementMachine } from './lazy-mpc-node-loader.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { hsmPinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../../../cli/terminal/memory-swap-warning.ts';
@@ -203,6 +203,7 @@ async function buildCeremonyEnvironment(
     scriptFolder: options.scriptFolder,
     restartCommand: options.restartCommand,
     walletNode: createLazyMpcNodeLoader(context, values),
+    replacementMachine: createLazyReplacementMachine(context, values),
     temporaryServers: createLazyTemporaryServerLauncher(context),
     quorate: await readQuorateBuildInfo(),
     accepted: parseAcceptedFailedChecks(values),

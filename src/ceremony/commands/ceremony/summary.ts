@@ -5,7 +5,7 @@ import type { CeremonyOutcome } from '../../engine/engine.ts';
 import type { IssuedShareSet } from '../../../record/issued-shares.ts';
 import { digestToPgpWords } from '../../../record/pgp-word-list.ts';
 import { EXIT, isQuorateError } from '../../../core/errors.ts';
-import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
+import { formatRelativePath, wrapLines, wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { type PostInitResult, runPostInitSetup } from './post-init.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 import { runOrResumeCeremony, type CeremonyRunOptions } from './runner.ts';
@@ -23,7 +23,7 @@ const CUSTODIAN_STOP_CODES = new Set<string>([
 
 /**
  * Runs or resumes a ceremony, and prints the participants' closing tasks.
- * @returns an exit status if a completed drill found a share that is not valid.
+ * @returns an exit status if a completed drill found a share that is not valid, or a node's recovery is unfinished.
  * @throws as `runOrResumeCeremony`.
  */
 export async function runCeremonyWithSummary(
@@ -45,8 +45,12 @@ export async function runCeremonyWithSummary(
   const { cluster, loaded, scriptFolder } = options;
   const postInit = await runPostInitSetup(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
   const { snippet: _, ...postInitFields } = postInit;
-  context.output.result({ ...outcome, ...postInitFields }, () => formatCeremonySummary(outcome, postInit));
-  return (outcome.drill?.rejected.length ?? 0) > 0 ? EXIT.unverified : undefined;
+  context.output.result({ ...outcome, ...postInitFields }, () => [
+    ...formatCeremonySummary(outcome, postInit),
+    ...formatNodeRecovery(outcome),
+  ]);
+  const problems = outcome.drill?.rejected ?? outcome.recovery?.unfinished ?? [];
+  return problems.length > 0 ? EXIT.unverified : undefined;
 }
 
 /** Formats the closing instructions: compare the final hash, keep the shares and sign the record. */
@@ -87,6 +91,23 @@ export function formatCeremonySummary(
             `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(unsigned[0])}`,
             'With a key from quorate custodian init, leave out --key and --as.',
           ]),
+  ];
+}
+
+function formatNodeRecovery({ recovery }: CeremonyOutcome): string[] {
+  if (recovery === undefined) return [];
+  const { recovered, unfinished, next } = recovery;
+  return [
+    '',
+    ...wrapWithHangingIndent('Recovered: ', recovered.join(', ') || 'nothing'),
+    '',
+    'Next:',
+    ...next.flatMap(({ text, command }, index) => [
+      ...wrapWithHangingIndent(`  ${index + 1}. `, text),
+      ...(command === undefined ? [] : [`       ${command}`]),
+    ]),
+    ...(unfinished.length === 0 ? [] : ['', 'The recovery is NOT finished:']),
+    ...unfinished.flatMap(({ wallet, problem, fix }) => wrapWithHangingIndent('  - ', `${wallet}: ${problem}. ${fix}`)),
   ];
 }
 

@@ -2,7 +2,13 @@ import { join } from 'node:path';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { createPassphrasePieceReceiver } from '../../../wallet/backup/passphrase-piece-encryption.ts';
-import { getPassphrasePiecePath, readBackupFile, type SignedBackupManifest } from '../../../wallet/backup/manifest.ts';
+import type { BackupPieceRequest } from '../../../ceremony-protocol/messages/custodian-task.ts';
+import {
+  type BackupManifestCustodian,
+  getPassphrasePiecePath,
+  readBackupFile,
+  type SignedBackupManifest,
+} from '../../../wallet/backup/manifest.ts';
 import { identifyPassphrasePieceOwner } from '../../../wallet/backup/passphrase-pieces.ts';
 import type { MpcNode } from '../../../wallet/shares/mpc-node-types.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
@@ -19,9 +25,9 @@ export interface ShareBackupSource {
 /** The accepted backup pieces, by custodian. The caller wipes them. */
 type Pieces = Map<string, Secret>;
 
-const PIECES_LABEL = 'the backup pieces';
+export const PIECES_LABEL = 'the backup pieces';
 /** Errors after which prompting again cannot help. */
-const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
+export const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
 
 /**
  * Fills `pieces` up to the backup's threshold.
@@ -80,22 +86,10 @@ async function collectRemotely(
   source: ShareBackupSource,
   pieces: Pieces,
 ): Promise<void> {
-  const { folder, signed, node } = source;
-  const { threshold, custodians } = signed.manifest;
-  const { request, open } = await createPassphrasePieceReceiver(node, signed);
-  const messages = [];
-  for (const { name, encrypted } of custodians) {
-    try {
-      const bytes = await readBackupFile(folder, getPassphrasePiecePath(name), encrypted);
-      messages.push({ holder: name, ciphertext: Buffer.from(bytes).toString('base64'), single: false });
-    } catch (error) {
-      // Continue: the other custodians may be enough, and this custodian can use another copy of the file.
-      rethrowUnexpected(error);
-      run.people.say(`  ${error.message}`);
-    }
-  }
+  const { threshold, custodians } = source.signed.manifest;
+  const { request, open } = await buildPieceRequest(run, source);
   await collectRemoteShares(run, remote, {
-    task: { give: 'backup-piece', ...request, manifest: { text: signed.text, signature: signed.signature }, messages },
+    task: { give: 'backup-piece', ...request },
     set: { name: PIECES_LABEL },
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
@@ -110,12 +104,41 @@ async function collectRemotely(
   });
 }
 
+/** Builds the node's signed request for a backup's pieces, with the function that decrypts the replies. */
+export async function buildPieceRequest(
+  run: CeremonyContext,
+  source: ShareBackupSource,
+): Promise<Pick<Awaited<ReturnType<typeof createPassphrasePieceReceiver>>, 'open'> & { request: BackupPieceRequest }> {
+  const { signed, node } = source;
+  const { request, open } = await createPassphrasePieceReceiver(node, signed);
+  const messages = [];
+  for (const custodian of signed.manifest.custodians) {
+    try {
+      const ciphertext = Buffer.from(await readEncryptedPiece(source, custodian)).toString('base64');
+      messages.push({ holder: custodian.name, ciphertext, single: false });
+    } catch (error) {
+      // Continue: the other custodians may be enough, and this custodian can use another copy of the file.
+      rethrowUnexpected(error);
+      run.people.say(`  ${error.message}`);
+    }
+  }
+  return { request: { ...request, manifest: { text: signed.text, signature: signed.signature }, messages }, open };
+}
+
+/** @throws QuorateError `backup-invalid` unless the file is the one that the manifest lists. */
+export function readEncryptedPiece(
+  { folder }: ShareBackupSource,
+  { name, encrypted }: BackupManifestCustodian,
+): Promise<Uint8Array> {
+  return readBackupFile(folder, getPassphrasePiecePath(name), encrypted);
+}
+
 /**
  * Adds a copy of `piece` to `pieces`, and wipes the original.
  * @returns the custodian's name.
  * @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`.
  */
-async function acceptPiece(
+export async function acceptPiece(
   run: CeremonyContext,
   source: ShareBackupSource,
   pieces: Pieces,
@@ -141,7 +164,7 @@ async function acceptPiece(
       peer: source.node.name,
       request: 'backup piece',
       expected: { manifest: true },
-      actual: { progress: pieces.size + 1 },
+      actual: { wallet: source.signed.manifest.header.wallet, progress: pieces.size + 1 },
     });
     pieces.set(name, piece.clone());
     return name;

@@ -16,6 +16,7 @@ import { identifyCustodian, listInvitedCustodians } from './identify-custodian.t
 import { CeremonyJoinSession } from './custodian-session.ts';
 import type { CeremonyJoinContext } from './respond-to-ceremony-invitation.ts';
 import { revokeCeremonyToken } from '../../../cli/revoke-ceremony-token.ts';
+import { isBackupPieceTask } from '../../../ceremony-protocol/messages/custodian-task.ts';
 import { parseRemoteScript } from '../../../ceremony-protocol/scripts/remote-scripts.ts';
 import { assertInvitationCurrent } from '../../joining/verify-cluster.ts';
 import { resolveCustodianHome } from '../../store/home-folder.ts';
@@ -50,7 +51,7 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
     const isFolder = path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
     const channels = new CustodianMessageChannels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
     const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
-    if (options.once || !isSignedCeremonyInvitation(first) || first.task.give === 'backup-piece') {
+    if (options.once || !isSignedCeremonyInvitation(first) || isBackupPieceTask(first.task)) {
       await joinOneStep(context, keys, first, options);
       return;
     }
@@ -90,7 +91,7 @@ async function joinOneStep(
 ): Promise<void> {
   assertSuppliedWordsMatch(invitation, options.words);
   const { task } = invitation;
-  if (task.give !== 'backup-piece') {
+  if (!isBackupPieceTask(task)) {
     return withJoinContext(context, keys, invitation, options, (joinContext) =>
       joinSingleCeremonyStep(joinContext, invitation, options),
     );

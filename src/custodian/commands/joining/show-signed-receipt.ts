@@ -20,7 +20,7 @@ export function showCustodianReceipt(
     ...formatPeerResponsesToSubmittedShare(body).map((text) => `  ${text}`),
     '',
     `Send this receipt to the administrator, as the file ${file}`,
-    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the MPC node can decrypt your part of the passphrase.'}`,
+    `or as this one line. ${(body.piece ?? body.pieces) === undefined ? 'It contains no share.' : 'Only the MPC node can decrypt your part of the passphrase.'}`,
     '',
     line,
   ]);

@@ -1,21 +1,18 @@
-import { requireConfirmation } from '../../../cli/confirm-setup-changes.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Config } from '../../../config/config.ts';
-import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/edit-yaml.ts';
-import { diffLines } from '../../../core/documents/diff.ts';
-import { MAX_DOCUMENT_BYTES } from '../../../core/documents/yaml.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getManagedMpcNodeAuthRole } from '../../setup/mpc-node-vault-resources.ts';
+import { isSigningKeyTaken, replaceSigningKeys } from '../../setup/replace-signing-key.ts';
 import { verifyStatementAndGetShareEpoch } from '../../shares/share-version-state.ts';
 import { collectShareStatusStatements, findKvStoreAnomalies } from '../../shares/sync-share-status-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/load-mpc-node-config-and-keys.ts';
 import { connectToNodeKvStores } from '../../cli/operator-vault-sessions.ts';
-import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
+import { type ConfiguredWallet, loadConfiguredWallet, selectOwnWallet, walletOptions } from '../../cli/load-wallet.ts';
+import { writeConfigChange } from '../../cli/write-config-change.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */
 export const command = defineCommand({
@@ -45,8 +42,7 @@ export const command = defineCommand({
         'specify --node, and --key with the key that quorate shares enroll printed on that node',
       );
     }
-    const loadedWallet = await loadConfiguredWallet(context, name, values);
-    getShareLocation(loadedWallet, node);
+    const loadedWallet = selectOwnWallet(context, await loadConfiguredWallet(context, name, values), { node });
     const { wallet } = loadedWallet;
     const oldKey = wallet.nodes.get(node) ?? '';
     if (oldKey === key) {
@@ -68,7 +64,7 @@ export const command = defineCommand({
       ]);
       return undefined;
     }
-    if ([...wallet.nodes.values(), ...(wallet.formerKeys ?? []).map((one) => one.key)].includes(key)) {
+    if (isSigningKeyTaken(loadedWallet.config, key)) {
       throw new QuorateError('usage', 'the key given with --key belongs to another node, or is a former signing key', {
         hint: 'Create a new signing key with quorate shares enroll, in a folder that has none.',
       });
@@ -79,24 +75,11 @@ export const command = defineCommand({
         ? await findLastEpoch(context, loadedWallet, node)
         : parseIntegerOption(lastEpochOption, '--last-epoch', 0);
     const config = (await context.config()) as Config;
-    const text = withNewKey(config.text, ['wallets', name, 'nodes', node], key, {
-      'key': oldKey,
-      'last-epoch': lastEpoch,
+    await writeConfigChange(context, config, {
+      text: replaceSigningKeys(config.text, [{ wallet: name, node, key, oldKey, lastEpoch }]),
+      question: `Has ${node}'s operator confirmed this key to you, and should quorate.yaml be changed?`,
+      yes: values.yes === true,
     });
-    if (Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
-      throw new QuorateError(
-        'document-invalid',
-        `quorate.yaml was not changed: with the old key, it would be larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`,
-        { hint: 'Move some wallets to a second file, which you select with --config, and run this command again.' },
-      );
-    }
-    for (const line of diffLines(config.text, text)) context.output.say(line);
-    await requireConfirmation(
-      context,
-      values.yes === true,
-      `Has ${node}'s operator confirmed this key to you, and should quorate.yaml be changed?`,
-    );
-    await rewriteFile(config.file, text);
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
       `${node} has a new key in quorate.yaml. The old key is valid up to key share epoch ${lastEpoch}.`,
       ...nextSteps(loadedWallet, node).flatMap(([text, command], index) => [
@@ -133,26 +116,9 @@ async function findLastEpoch(context: CommandContext, loadedWallet: ConfiguredWa
     'epoch-uncommitted',
     `cannot determine the last key share epoch that ${node}'s current signing key signed: no KV store has a signature by that key`,
     {
-      hint: "Specify it with --last-epoch, so that the old key stays valid up to that epoch (version of the key shares). If the KV stores are new, use the last backup's epoch. For a wallet without shares, use 0.",
+      hint: "Specify it with --last-epoch, so that the old key stays valid up to that epoch (version of the key shares). If the KV stores are new, use the last backup's epoch. If the node has never had a share, use 0.",
     },
   );
-}
-
-function withNewKey(text: string, nodePath: readonly string[], key: string, formerKey: object): string {
-  const replaced = replaceYamlString(text, [...nodePath, 'signing-key'], key);
-  if (replaced === undefined) {
-    throw new QuorateError(
-      'document-invalid',
-      "cannot replace the signing key: the node's signing-key in quorate.yaml is not a literal value",
-      {
-        hint: "Replace the YAML alias in the node's entry with the key itself.",
-      },
-    );
-  }
-  const listPath = [...nodePath, 'former-signing-keys'];
-  return hasYamlEntry(replaced, listPath)
-    ? appendYaml(replaced, listPath, [formerKey])
-    : appendYaml(replaced, nodePath, { 'former-signing-keys': [formerKey] });
 }
 
 type Step = readonly [text: string, command?: string];
@@ -180,6 +146,7 @@ function buildRevokeLoginStep({ wallet, config }: ConfiguredWallet, node: string
 function nextSteps(loadedWallet: ConfiguredWallet, node: string): Step[] {
   const { wallet, tlsRoots } = loadedWallet;
   const nodeArgs = `${wallet.name} --node ${node}`;
+  const isKeyring = wallet.kind === 'keyring';
   const tlsRootStep = [
     `On ${node}, create its new TLS root certificate (tls-root in quorate.yaml). The other nodes trust the old root until they renew their certificates with the new file:`,
     `quorate node tls ${nodeArgs} --root`,
@@ -190,9 +157,14 @@ function nextSteps(loadedWallet: ConfiguredWallet, node: string): Step[] {
     [
       'Review the file, and distribute it to every node, operator and custodian. Regenerate the units and manifests. The other nodes can keep running.',
     ],
-    ["Update the nodes' KV stores:", `quorate shares refresh ${wallet.name}`],
+    ...(isKeyring ? [] : [["Update the nodes' KV stores:", `quorate shares refresh ${wallet.name}`] as const]),
     [`On ${node}, check its share:`, `quorate shares verify ${nodeArgs}`],
     [`If the share is lost, restore it on ${node}:`, `quorate shares restore ${nodeArgs} --backup DIR`],
-    ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],
+    isKeyring
+      ? [
+          'Rotate the keyring and reseal the records, because the old disk or key may be compromised:',
+          `quorate keyring rotate ${nodeArgs}`,
+        ]
+      : ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],
   ];
 }
