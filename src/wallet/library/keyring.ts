@@ -83,6 +83,7 @@ const LENGTH_BYTES = 2;
 const CIPHERTEXT_OFFSET = HEADER_BYTES + NONCE_BYTES;
 const OVERHEAD_BYTES = CIPHERTEXT_OFFSET + TAG_BYTES;
 const MAX_KEY_ID_BYTES = 1024;
+const MIN_RELEASED_BYTES = 16 * 1024;
 const MAX_VERSION = 2 ** 32 - 1;
 // Without this option, Node accepts a truncated tag.
 const CIPHER_OPTIONS = { authTagLength: TAG_BYTES };
@@ -147,7 +148,9 @@ function sealRecord({ key, header, context }: LoadedKey, keyId: string, share: U
   sealed.set(header);
   const nonce = randomFillSync(sealed.subarray(HEADER_BYTES, CIPHERTEXT_OFFSET));
   const cipher = createCipheriv(CIPHER, key, nonce, CIPHER_OPTIONS).setAAD(appendText(context, keyId));
-  sealed.set(cipher.update(share), CIPHERTEXT_OFFSET);
+  const ciphertext = cipher.update(share);
+  sealed.set(ciphertext, CIPHERTEXT_OFFSET);
+  release(ciphertext);
   cipher.final();
   sealed.set(cipher.getAuthTag(), sealed.length - TAG_BYTES);
   return sealed;
@@ -174,6 +177,12 @@ function openRecord({ version, imported, key, context }: LoadedKey, keyId: strin
     );
   }
   return share;
+}
+
+/** Frees a large buffer at once. Left to the garbage collector, the copies of large records cost more than AES itself. */
+function release({ buffer, length }: Uint8Array): void {
+  if (length < MIN_RELEASED_BYTES || length !== buffer.byteLength) return;
+  (buffer as ArrayBuffer & { transfer: (length: number) => unknown }).transfer(0);
 }
 
 function getVersion(sealed: Uint8Array): number {

@@ -72,6 +72,12 @@ describe('a keyring', () => {
     expect([sealed.buffer.byteLength, open('a', sealed).buffer.byteLength]).toEqual([SHARE.length + 33, SHARE.length]);
   });
 
+  it('seals a large share, and leaves it unchanged', () => {
+    const { seal, open } = load();
+    const share = Buffer.alloc(1024 * 1024, 7);
+    expect([share.equals(open('a', seal('a', share))), share.length]).toEqual([true, 1024 * 1024]);
+  });
+
   it('returns imported keys, and does not seal with them', () => {
     const keyring = load({ current: undefined, keys: [{ version: 1, imported: true, key: 'YWJj' }] });
     expect([keyring.versions, toHex(keyring.getKey(1))]).toEqual([[{ version: 1, imported: true }], '616263']);
