@@ -13,7 +13,10 @@ describe('source files', () => {
             moduleRequest !== null && !(path.startsWith('test/') && importName.kind === 'Name'),
         ),
       );
-    expect(trackedFiles().filter((path) => path.endsWith('.ts') && reExports(path))).toEqual([]);
+    // The entry point of the public library is the one file that users import.
+    expect(trackedFiles().filter((path) => path.endsWith('.ts') && reExports(path))).toEqual([
+      'src/wallet/library/node.ts',
+    ]);
   });
 
   it('have tests in the folder that mirrors theirs', () => {

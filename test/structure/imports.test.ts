@@ -114,7 +114,8 @@ describe('imports', () => {
   });
 
   it('leave the library quorate/node without dependencies', () => {
-    expect(imports.filter(({ from }) => from.startsWith('src/wallet/library/')).map(show)).toEqual([]);
+    const isInLibrary = (path: string): boolean => path.startsWith('src/wallet/library/');
+    expect(imports.filter(({ from, to }) => isInLibrary(from) && !isInLibrary(to)).map(show)).toEqual([]);
   });
 
   it('let the examples use only the public library, so that users can copy them', () => {

@@ -4,8 +4,9 @@ import { loadSharesAtNodeBoot } from '../../../src/wallet/shares/load-shares-at-
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { parseNodeStatement } from '../../../src/wallet/shares/sign-and-parse-status-statement.ts';
-import { Crash, makeWorld, type WorldNode } from './simulated-wallet.ts';
+import { copyOf, Crash, makeWorld, shareOf, type WorldNode } from './simulated-wallet.ts';
 import { abandonRefreshOrLostShare } from '../../../src/wallet/shares/abandon-refresh.ts';
+import { MAX_STORED_SHARE_VERSIONS } from '../../../src/wallet/shares/stage-new-share.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 
@@ -16,17 +17,16 @@ const held = ({ disk }: WorldNode): number[][] => [
 ];
 
 describe('an epoch that is given up', { timeout: 60_000 }, () => {
-  it('leaves nothing on any node', async () => {
+  it('leaves nothing on any node once a later epoch is committed', async () => {
     const { wallet, north, south, carry, stageAll, settle } = setUp();
     await stageAll(1);
     await settle();
     for (let epoch = 2; epoch < 10; epoch += 1) {
       await stageAll(epoch);
       await abandonRefreshOrLostShare(wallet, south.over(), epoch);
-      expect(held(south)).toEqual([[1], [1]]);
       carry();
       await runNextRefreshStep(wallet, north.over());
-      expect(held(north)).toEqual([[1], [1]]);
+      expect(north.disk.state?.decided).toEqual({ epoch, decision: 'abandoned' });
     }
     await stageAll(10);
     await settle();
@@ -36,7 +36,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     }
   });
 
-  it('is kept by who has signed it, until the wallet is past it', async () => {
+  it('is kept until the wallet is past it, whether or not a node has signed it', async () => {
     const { wallet, north, south, carry, stageAll, settle } = setUp();
     await stageAll(1);
     await settle();
@@ -50,7 +50,10 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
         [1, 2],
         [1, 2],
       ],
-      [[1], [1]],
+      [
+        [1, 2],
+        [1, 2],
+      ],
     ]);
     await stageAll(3);
     await settle();
@@ -58,6 +61,35 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
       [[3], [3]],
       [[3], [3]],
     ]);
+  });
+
+  it('survives on a node that had committed it, and forgot that with its disk and its store', async () => {
+    const { wallet, north, stageAll, settle, carry } = setUp();
+    await stageAll(1);
+    await settle();
+    await stageAll(2);
+    const beforeCommit = copyOf(north.disk);
+    await settle();
+    Object.assign(north.disk, beforeCommit);
+    await abandonRefreshOrLostShare(wallet, north.over(), 2);
+    await runNextRefreshStep(wallet, north.over());
+    carry();
+    expect((await loadSharesAtNodeBoot(wallet, north.over())).shares[0]).toMatchObject({
+      epoch: 2,
+      share: shareOf('north', 2),
+    });
+  });
+
+  it('gives way, oldest first, when the store is full', async () => {
+    const { wallet, south, stageOne, move } = setUp();
+    await move(1);
+    for (let epoch = 2; epoch <= MAX_STORED_SHARE_VERSIONS + 2; epoch += 1) {
+      await stageOne(south, epoch);
+      await abandonRefreshOrLostShare(wallet, south.over(), epoch);
+    }
+    const [keys = [], envelopes] = held(south);
+    expect(envelopes).toEqual(keys);
+    expect([keys.length, ...keys.slice(0, 2)]).toEqual([MAX_STORED_SHARE_VERSIONS, 1, 4]);
   });
 
   it('is one that follows another than the committed one', async () => {
@@ -68,7 +100,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await stageAll(3); // follows epoch 1, too
     await settle(5);
     for (const node of [north, south]) {
-      expect(held(node)).toEqual([[2], [2]]);
+      expect(node.disk.state?.decided).toEqual({ epoch: 3, decision: 'abandoned' });
       expect((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
     }
     await stageAll(4);
@@ -112,10 +144,11 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
           await abandonRefreshOrLostShare(wallet, south.over(), 2 + at);
         }
         await settle();
-        for (const node of [north, south]) {
-          expect(held(node)).toEqual([[1], [1]]);
+        for (const node of [north, south])
           expect((await loadSharesAtNodeBoot(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([1]);
-        }
+        await stageAll(4);
+        await settle();
+        for (const node of [north, south]) expect(held(node)).toEqual([[4], [4]]);
       }),
       { numRuns: 8 },
     );

@@ -87,7 +87,7 @@ describe('a wallet for one of whose nodes another key is pinned', () => {
     await expect(loadSharesAtNodeBoot(other, (east as WorldNode).over())).rejects.toMatchObject({
       code: 'epoch-stale',
       message: expect.stringContaining('whose signature or content is invalid') as string,
-      hint: expect.stringContaining('a new wallet') as string,
+      hint: expect.stringContaining('quorate shares reshare') as string,
     });
   });
 });

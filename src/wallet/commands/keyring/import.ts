@@ -50,9 +50,10 @@ export const command = defineCommand({
       const version = await stageImportedKey(keyring.wallet, keyring.node, key);
       const size = `${formatCount(key.length, 'byte', 'bytes')}${key.at(-1) === LINE_FEED ? ', including a final newline' : ''}`;
       const summary = `Version ${version} (${size}) is stored and backed up. Start the program with quorate node boot ${name} --key-version ${version}. When that works, delete the other copies of the key.`;
-      return await completeKeyringChange(context, keyring, { summary, fields: { version } });
+      await completeKeyringChange(context, keyring, { summary, fields: { version } });
     } finally {
       key.fill(0);
     }
+    return undefined;
   },
 });

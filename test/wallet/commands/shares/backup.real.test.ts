@@ -38,12 +38,38 @@ async function createBackedUp() {
 }
 
 describe('the backup gate', () => {
+  it('commits no epoch that a node could not back up', async () => {
+    const { wallet, nodes, storage } = await createBackedUp();
+    const { backup } = nodes.south;
+    const wrongKey = backup.custodians.map((one, index) =>
+      index === 0 ? { ...one, pgp: { ...one.pgp, fingerprint: 'A'.repeat(40) } } : one,
+    );
+    for (const node of NODES) await succeed(wallet.put(node));
+    for (const [code, broken] of [
+      ['file-missing', custodians.describe('south', [storage, join(storage, 'unmounted')])],
+      ['policy', custodians.describe('south', [wallet.path('south')])],
+      ['key-unusable', { ...backup, custodians: wrongKey }],
+    ] as const) {
+      await wallet.configure({ nodes: { ...nodes, south: { backup: broken } } });
+      expect((await wallet.settle()).json).toMatchObject({ committed: 1, next: 2 });
+      expect((await wallet.on('south', 'refresh')).code).toBe(code);
+    }
+    await wallet.configure({ nodes });
+    expect((await wallet.settle()).json).toMatchObject({ committed: 2 });
+    expect((await readdir(storage)).filter((name) => name.startsWith('.'))).toEqual([]);
+  });
+
   it("retires nothing on any node while one node's backup folder is missing", async () => {
     const { wallet, nodes } = await createBackedUp();
     const mount = join(await createStorage(), 'unmounted');
+    // South signs the commit record first, and loses its storage before the epoch is committed.
+    for (const node of NODES) await succeed(wallet.put(node));
+    await wallet.operator('refresh');
+    expect((await wallet.on('south', 'refresh')).json).toMatchObject({ did: ['signed epoch 2'] });
     await wallet.configure({ nodes: { ...nodes, south: { backup: custodians.describe('south', [mount]) } } });
-    await wallet.commit();
+    await wallet.settle();
     expect((await wallet.on('south', 'refresh')).code).toBe('file-missing');
+    await wallet.operator('refresh');
     expect(await wallet.on('north', 'refresh')).toMatchObject({ status: 3, json: { waitsFor: 'backups' } });
     expect(adviceCodes(await wallet.operator('status'))).toEqual(['backup-missing', 'epoch-kept']);
     expect((await wallet.operator('verify')).status).toBe(5);
