@@ -1,5 +1,5 @@
 import { closeSync, openSync } from 'node:fs';
-import { DatabaseSync } from 'node:sqlite';
+import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import type { Keyring, UsageReport } from 'quorate/node';
 import type { FrostKey } from './frost.ts';
@@ -22,7 +22,9 @@ export class CustomerKeys {
   constructor(file: string, keyring: Keyring) {
     closeSync(openSync(file, 'a', 0o600));
     this.#keyring = keyring;
-    this.#database = new DatabaseSync(file);
+    // Loaded here, because Node 22 prints a warning in every process that loads the module.
+    const sqlite = process.getBuiltinModule('node:sqlite');
+    this.#database = new sqlite.DatabaseSync(file);
     // Without secure_delete, a resealed record's old bytes would stay in the file.
     this.#database.exec(`
       PRAGMA secure_delete = ON;

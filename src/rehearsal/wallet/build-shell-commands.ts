@@ -1,7 +1,9 @@
 import { relative } from 'node:path';
-import type { SimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { getSimulatedCustodian, type SimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import { formatRelativePath } from '../../core/text-layout.ts';
 import {
+  MPC_NODE_TO_DESTROY_AND_RESTORE,
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
   REHEARSAL_MPC_NODES,
@@ -19,8 +21,12 @@ const PROGRAM = `node ${WALLET_REHEARSAL_FILES.program}`;
 export const KEY_SHARE_REFRESH_COORDINATOR_COMMAND = `quorate shares refresh ${REHEARSAL_WALLET_NAME} --next ${WAIT}`;
 
 /** Builds a command that runs on a node. The nodes share one machine here, so each names its folder. */
-export function buildMpcNodeShellCommand(command: string, { name }: RehearsalMpcNode): string {
-  return `quorate ${command} ${REHEARSAL_WALLET_NAME} --node ${name} --home ${name}`;
+export function buildMpcNodeShellCommand(
+  command: string,
+  { name }: RehearsalMpcNode,
+  wallet = REHEARSAL_WALLET_NAME,
+): string {
+  return `quorate ${command} ${wallet} --node ${name} --home ${name}`;
 }
 
 export function buildMpcNodeBootCommand(node: RehearsalMpcNode, programArguments: string): string {
@@ -45,6 +51,23 @@ export function buildSignCommand(node: RehearsalMpcNode, message: string, mailbo
 
 function pipeToStore(command: string, node: RehearsalMpcNode): string {
   return `${command} | ${buildMpcNodeShellCommand('shares put', node)} --from-json ${WAIT}`;
+}
+
+/** Builds a trial restore of one of north's backups, with two custodians at the node. */
+export function buildTrialRestoreCommand(
+  directory: string,
+  people: readonly SimulatedCustodian[],
+  wallet: string,
+  backup: string,
+): string {
+  const [first, second] = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians;
+  const asCustodian = (name: string): string => buildGnupgHomeEnvPrefix(directory, getSimulatedCustodian(people, name));
+  const piece = (name: string): string => `$BACKUP/pieces/${slugifyCustodianName(name)}.pgp`;
+  // gpg reads one key ring, so the first custodian decrypts into a pipe.
+  return (
+    `BACKUP=${backup}; ${asCustodian(first)} gpg --quiet --decrypt ${piece(first)} | ${asCustodian(second)} ` +
+    `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE, wallet)} --trial --backup $BACKUP --share-fd 0 --share-file ${piece(second)}`
+  );
 }
 
 /** Builds the GNUPGHOME assignment that selects a person's OpenPGP key, as all people share one machine here. */

@@ -8,6 +8,7 @@ import {
   REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD,
   WALLET_REHEARSAL_FOLDERS,
   type RehearsalMpcNode,
+  REHEARSAL_KEYRING_NAME,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
 
@@ -27,11 +28,11 @@ export function renderWalletConfig(
     const { pgpFile, fingerprint, sshFingerprint } = getSimulatedCustodian(people, name);
     return { name, pgp: { file: relative(directory, pgpFile), fingerprint }, ssh: { fingerprint: sshFingerprint } };
   };
-  const describeNode = (node: EnrolledRehearsalMpcNode): object => ({
+  const describeNode = (node: EnrolledRehearsalMpcNode, login: string): object => ({
     'cluster': nameCluster(node),
     'region': node.region,
     'signing-key': node.signingKey,
-    'auth': { 'method': 'approle', 'role-id': node.name, 'secret-id-file': `${node.name}.secret-id` },
+    'auth': { 'method': 'approle', 'role-id': login, 'secret-id-file': `${login}.secret-id` },
     // Every command logs in again, and a kept rehearsal may be used for days.
     'role': { 'method': 'approle', 'secret-id-uses': 0, 'secret-id-ttl': '0s' },
     'backup': {
@@ -45,7 +46,14 @@ export function renderWalletConfig(
     wallets: {
       [REHEARSAL_WALLET_NAME]: {
         threshold: nodes.length,
-        nodes: Object.fromEntries(nodes.map((node) => [node.name, describeNode(node)])),
+        nodes: Object.fromEntries(nodes.map((node) => [node.name, describeNode(node, node.name)])),
+      },
+      [REHEARSAL_KEYRING_NAME]: {
+        kind: 'keyring',
+        threshold: nodes.length,
+        nodes: Object.fromEntries(
+          nodes.map((node) => [node.name, describeNode(node, `${node.name}-${REHEARSAL_KEYRING_NAME}`)]),
+        ),
       },
     },
   };

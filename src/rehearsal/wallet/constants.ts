@@ -1,6 +1,7 @@
 /* The names in the wallet rehearsal. Paths are relative to its folder, and short, because users read them in commands. */
 
 export const REHEARSAL_WALLET_NAME = 'treasury';
+export const REHEARSAL_KEYRING_NAME = 'customers';
 
 export interface RehearsalMpcNode {
   /** Also the name of the node's folder. */
@@ -34,5 +35,8 @@ export const WALLET_REHEARSAL_FOLDERS = {
 
 export const WALLET_REHEARSAL_FILES = {
   program: 'frost-node.cjs',
+  platformProgram: 'platform-node.cjs',
+  usage: 'usage.json',
+  samples: 'samples.jsonl',
   allowedSigners: 'allowed_signers',
 } as const;

@@ -31,7 +31,7 @@ import { verifyEd25519Signature } from './verify-ed25519.ts';
 /* The steps of a wallet's normal operation. */
 
 /** Short, to keep the commands readable. */
-const MESSAGE_BYTES = 4;
+export const MESSAGE_BYTES = 4;
 const REFRESHED_EPOCH = 2;
 
 export interface WalletSignature {
@@ -44,7 +44,7 @@ export interface WalletSignature {
 }
 
 /** @returns the node's new signing key. */
-export async function rehearseMpcNodeEnrollment(
+async function rehearseMpcNodeEnrollment(
   { transcript }: WalletScenarioContext,
   { name }: RehearsalMpcNode,
 ): Promise<string> {
@@ -125,10 +125,16 @@ export async function backUpShares({ directory, transcript }: WalletScenarioCont
     REHEARSAL_MPC_NODES.map((node) => transcript.run(node.name, buildMpcNodeShellCommand('shares backup', node))),
   );
   transcript.note('This step only verified the share backups: "shares put --wait" wrote them.');
+  return findBackup(directory, REHEARSAL_WALLET_NAME, REFRESHED_EPOCH);
+}
+
+/** @returns the folder of north's backup of an epoch, relative to the rehearsal's. */
+export async function findBackup(directory: string, wallet: string, epoch: number): Promise<string> {
   const parent = join(WALLET_REHEARSAL_FOLDERS.backups, MPC_NODE_TO_DESTROY_AND_RESTORE.name);
-  const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
-  if (name === undefined)
-    throw new QuorateError('bug', `${parent} has no backup of key share epoch ${REFRESHED_EPOCH}`);
+  const name = (await readdir(join(directory, parent))).find(
+    (one) => one.startsWith(`${wallet}-`) && one.includes(`-epoch-${epoch}-`),
+  );
+  if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${epoch} of ${wallet}`);
   return join(parent, name);
 }
 

@@ -12,17 +12,12 @@ import {
   REHEARSAL_MPC_NODES,
   MPC_NODE_TO_DESTROY_AND_RESTORE,
   REHEARSAL_OPERATOR_NAME,
-  REHEARSAL_WALLET_NAME,
+  REHEARSAL_KEYRING_NAME,
 } from './constants.ts';
-import {
-  buildMpcNodeShellCommand,
-  buildSignCommand,
-  buildSignerFlags,
-  buildGnupgHomeEnvPrefix,
-} from './build-shell-commands.ts';
+import { buildSignCommand, buildSignerFlags, buildGnupgHomeEnvPrefix } from './build-shell-commands.ts';
+import type { PlatformNodes } from './platform-nodes.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import { createCancelledError } from '../scenario/shell.ts';
-import { rehearseMpcNodeEnrollment } from './keygen-sign-refresh-steps.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /* The steps from the loss of a node to the verified record of its restore. */
@@ -31,11 +26,15 @@ const POLL_INTERVAL_MS = 50;
 /** Differs from the pair in the drill, to show that any two custodians suffice. */
 const RESTORING_CUSTODIANS = MPC_NODE_TO_DESTROY_AND_RESTORE.custodians.slice(-REHEARSAL_BACKUP_CUSTODIAN_THRESHOLD);
 
-export async function simulateMpcNodeLoss({ directory, transcript }: WalletScenarioContext): Promise<void> {
+export async function simulateMpcNodeLoss(
+  { directory, transcript }: WalletScenarioContext,
+  platform: PlatformNodes,
+): Promise<void> {
   transcript.beginStep(
     'loss',
-    `Destroy the MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} with all its keys, and try to sign`,
+    `Destroy the MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} with its keys and its database, and try to sign`,
   );
+  await platform.stop(MPC_NODE_TO_DESTROY_AND_RESTORE);
   await transcript.run(MPC_NODE_TO_DESTROY_AND_RESTORE.name, `rm -r ${MPC_NODE_TO_DESTROY_AND_RESTORE.name}`);
   const errors = await Promise.all(
     REHEARSAL_MPC_NODES.map(async (node) => {
@@ -52,34 +51,25 @@ export async function simulateMpcNodeLoss({ directory, transcript }: WalletScena
   transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
 }
 
-export async function rehearseMpcNodeKeyReplacement(context: WalletScenarioContext): Promise<void> {
-  const { transcript } = context;
-  transcript.beginStep(
-    'replace-key',
-    `Give the new MPC node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} a signing key, add it to quorate.yaml, and update the KV stores`,
-  );
-  const key = await rehearseMpcNodeEnrollment(context, MPC_NODE_TO_DESTROY_AND_RESTORE);
-  await transcript.run(
-    REHEARSAL_OPERATOR_NAME,
-    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${MPC_NODE_TO_DESTROY_AND_RESTORE.name} --key ${key} --yes`,
-  );
-  await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares refresh ${REHEARSAL_WALLET_NAME}`);
-}
-
 /** @returns the folder of the ceremony's record, relative to the rehearsal's. */
-export async function rehearseShareRestore(context: WalletScenarioContext, backup: string): Promise<string> {
+export async function rehearseMpcNodeRecovery(context: WalletScenarioContext): Promise<string> {
   const { directory, transcript } = context;
-  transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
-  const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
+  const { name } = MPC_NODE_TO_DESTROY_AND_RESTORE;
+  transcript.beginStep(
+    'restore',
+    `Recover ${name}'s share and keyring in one recorded ceremony, with two remote custodians`,
+  );
+  const records = join(directory, WALLET_REHEARSAL_FOLDERS.records);
+  const earlierRecords = await readdir(records);
+  const samples = `--samples ${REHEARSAL_KEYRING_NAME}=${WALLET_REHEARSAL_FILES.samples}`;
+  const options = `${samples} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME} --yes`;
   await Promise.all([
-    transcript.run(
-      MPC_NODE_TO_DESTROY_AND_RESTORE.name,
-      `${buildMpcNodeShellCommand('shares restore', MPC_NODE_TO_DESTROY_AND_RESTORE)} ${options}`,
-    ),
+    transcript.run(name, `quorate node recover --node ${name} --home ${name} ${options}`),
     handOverPieces(context),
   ]);
-  const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
-  return join(WALLET_REHEARSAL_FOLDERS.records, name);
+  transcript.note(`The new ${name} has a new signing key and new SecretIDs. Those of the lost machine are revoked.`);
+  const record = (await readdir(records)).find((one) => !earlierRecords.includes(one)) ?? '';
+  return join(WALLET_REHEARSAL_FOLDERS.records, record);
 }
 
 async function handOverPieces(context: WalletScenarioContext): Promise<void> {
@@ -89,7 +79,7 @@ async function handOverPieces(context: WalletScenarioContext): Promise<void> {
     parseCeremonyInvitation((await readTextFile(join(directory, invitation))).trim()),
   ).join(' ');
   transcript.note(
-    `The restore waits for the custodians. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its verification words aloud.`,
+    `The recovery waits for the custodians. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its verification words aloud.`,
   );
   const receipts = await Promise.all(
     RESTORING_CUSTODIANS.map(async (name) => {
@@ -108,7 +98,7 @@ async function handOverPieces(context: WalletScenarioContext): Promise<void> {
 
 async function waitForInvitation({ directory, signal }: WalletScenarioContext): Promise<string> {
   const findInvitation = async (): Promise<string | undefined> => {
-    // The restore command creates the folder.
+    // The recovery creates the folder.
     const names = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.handover)).catch(() => []);
     return names.find((one) => one.endsWith('.invitation'));
   };
@@ -125,7 +115,7 @@ export async function signAndVerifyRestoreCeremonyRecord(
   { directory, people, transcript }: WalletScenarioContext,
   record: string,
 ): Promise<boolean> {
-  transcript.beginStep('record', 'Sign the record of the restore, and verify it');
+  transcript.beginStep('record', 'Sign the record of the recovery, and verify it');
   const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
     signers.map(async (signer) => {

@@ -20,10 +20,18 @@ import {
 import { suggestWalletCommands } from './suggested-commands.ts';
 import {
   simulateMpcNodeLoss,
-  rehearseMpcNodeKeyReplacement,
-  rehearseShareRestore,
+  rehearseMpcNodeRecovery,
   signAndVerifyRestoreCeremonyRecord,
 } from './lost-mpc-node-recovery-steps.ts';
+import { PlatformNodes } from './platform-nodes.ts';
+import {
+  createCustomerKeys,
+  createKeyrings,
+  type CustomerSignature,
+  rehearseKeyringTrialRestore,
+  rotateKeyring,
+  signForCustomers,
+} from './platform-steps.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import {
   backUpShares,
@@ -40,6 +48,8 @@ export interface WalletRehearsal extends ScenarioResult {
   /** The Ed25519 key from the key generation, in hexadecimal. */
   readonly publicKey: string;
   readonly signatures: readonly WalletSignature[];
+  /** The customers' keys, each with a signature made after the recovery. */
+  readonly customers: readonly CustomerSignature[];
   /** The folder of the backup that was restored. */
   readonly backup: string;
   /** The folder of the restore's record. */
@@ -48,17 +58,20 @@ export interface WalletRehearsal extends ScenarioResult {
 }
 
 /**
- * Takes a 2-of-2 wallet from key generation through the loss and restore of a node, with the real commands. No server,
- * command or agent is left running, unless the rehearsal completes and is to be kept.
+ * Takes a 2-of-2 wallet and a platform's customer keys from key generation through the loss and restore of a node, with
+ * the real commands. No server, command or agent is left running, unless the rehearsal completes and is to be kept.
  * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startThrowawayCluster` and
  * `createSimulatedCustodians`.
  */
 export function rehearseWallet(options: ScenarioOptions): Promise<WalletRehearsal> {
   return runScenario(options, {
     servers: `two clusters of ${SERVER_PRODUCT_NAMES[options.server.flavour]}, for the nodes north and south,`,
-    links: {
-      [WALLET_REHEARSAL_FILES.program]: join(PACKAGE_FOLDER, 'dist', 'examples', WALLET_REHEARSAL_FILES.program),
-    },
+    links: Object.fromEntries(
+      [WALLET_REHEARSAL_FILES.program, WALLET_REHEARSAL_FILES.platformProgram].map((name) => [
+        name,
+        join(PACKAGE_FOLDER, 'dist', 'examples', name),
+      ]),
+    ),
     perform: (run) => perform(options, run),
   });
 }
@@ -93,7 +106,7 @@ async function perform(
     backup: join(directory, backup),
     record: join(directory, record),
     log,
-    verified: result.recordVerified && result.signatures.every(({ verified }) => verified),
+    verified: result.recordVerified && [...result.signatures, ...result.customers].every(({ verified }) => verified),
     kept: keep,
     next: keep ? suggestWalletCommands(directory, custodians.people, backup) : [],
   };
@@ -101,16 +114,20 @@ async function perform(
 
 async function runSteps(
   context: WalletScenarioContext,
-): Promise<Pick<WalletRehearsal, 'publicKey' | 'signatures' | 'backup' | 'record' | 'recordVerified'>> {
+): Promise<Pick<WalletRehearsal, 'publicKey' | 'signatures' | 'customers' | 'backup' | 'record' | 'recordVerified'>> {
   await setUpWallet(context);
   const publicKey = await generateWalletKey(context);
   const firstSignature = await signMessage(context, publicKey, 'sign', 'Start both MPC nodes, and sign a message');
   await refreshShares(context);
   const backup = await backUpShares(context);
   await rehearseShareBackupDecryptionTest(context, backup);
-  await simulateMpcNodeLoss(context);
-  await rehearseMpcNodeKeyReplacement(context);
-  const record = await rehearseShareRestore(context, backup);
+  const platform = new PlatformNodes(context);
+  await createKeyrings(context);
+  const customerKeys = await createCustomerKeys(context, platform);
+  await rotateKeyring(context, platform);
+  await rehearseKeyringTrialRestore(context, platform);
+  await simulateMpcNodeLoss(context, platform);
+  const record = await rehearseMpcNodeRecovery(context);
   const recordVerified = await signAndVerifyRestoreCeremonyRecord(context, record);
   const secondSignature = await signMessage(
     context,
@@ -118,7 +135,8 @@ async function runSteps(
     'sign-again',
     'Sign another message, with the restored share',
   );
-  return { publicKey, signatures: [firstSignature, secondSignature], backup, record, recordVerified };
+  const customers = await signForCustomers(context, platform, customerKeys);
+  return { publicKey, signatures: [firstSignature, secondSignature], customers, backup, record, recordVerified };
 }
 
 async function keepRunning(

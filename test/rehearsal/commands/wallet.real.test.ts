@@ -62,7 +62,28 @@ it('restores a lost node and signs again, in few commands, and keeps a wallet th
     onNode,
     expect.stringMatching(/^quorate shares refresh treasury --next --wait \d+$/),
   ]);
-  expect(commandsOf('loss').map(({ status }) => status)).toEqual([0, 1, 1]);
+  expect(commandsOf('loss').map(({ status }) => status)).toEqual([0, 0, 1, 1]);
+  const quorateCommandsOf = (id: string): string[] =>
+    commandsOf(id).flatMap(
+      ({ by, command }) =>
+        /quorate (\w+ \w+)/
+          .exec(command)
+          ?.slice(1)
+          .map((name) => `${by}: ${name}`) ?? [],
+    );
+  expect(['customers', 'rotate', 'trial', 'restore'].map((id) => quorateCommandsOf(id))).toEqual([
+    ['north: node boot', 'south: node boot'],
+    ['north: keyring rotate', 'north: node boot', 'north: keyring destroy'],
+    ['north: shares restore'],
+    ['north: node recover', 'Bert: ceremony join', 'Cora: ceremony join'],
+  ]);
+  expect(rehearsal.customers.map(({ keyId }) => keyId)).toEqual(['alice', 'bob']);
+  for (const { signature, message, publicKey: key } of rehearsal.customers) {
+    expect(ed25519.verify(hexToBytes(signature), hexToBytes(message), hexToBytes(key))).toBe(true);
+  }
+  expect(JSON.parse(await readFile(join(directory, 'usage.json'), 'utf8'))).toHaveProperty('records', { 2: 2 });
+  // Only the two servers are kept.
+  expect(steps.flatMap(({ commands }) => commands).filter(({ status }) => status === null)).toEqual([]);
   expect(await readdir(join(rehearsal.record, 'signatures'))).toEqual(['bert.sig', 'cora.sig', 'olga.sig']);
 
   const summary = renderWalletRehearsalSummary(rehearsal, 25_000);
