@@ -9,6 +9,7 @@ import { createStorage, damageFile, findBackup, pieceOptions, sharedCustodians }
 import { succeed, type WalletFixture, walletFactory } from '../support/wallet-fixture.ts';
 import { type NodeName, NODES } from '../support/wallet.ts';
 import { getAnswer, listVerdicts } from './installation.ts';
+import { readKeyring } from '../../src/wallet/library/node.ts';
 
 const createWallet = walletFactory();
 const custodians = sharedCustodians();
@@ -198,5 +199,79 @@ describe('quorate offboard', { timeout: 600_000 }, () => {
     expect(folders.every((folder) => [near, far].some((storage) => folder.startsWith(storage)))).toBe(true);
     for (const folder of folders) await rm(folder, { recursive: true });
     expect(await listHoldings(wallet, 'Cora')).toEqual([]);
+  });
+});
+
+describe('a keyring', { timeout: 600_000 }, () => {
+  it("is ready only when every node's is, and stays exposed until the old keys are destroyed", async () => {
+    const { storage, nodes } = await custodians.plan();
+    const wallet = await createWallet();
+    wallet.env = custodians.env;
+    await wallet.setUp({ wallet: { kind: 'keyring' }, nodes });
+    const own = (node: NodeName): string[] => [wallet.name, '--node', node, '--home', wallet.path(node)];
+    const loadKeyring = async (node: NodeName) => {
+      await rm(wallet.path('handover'), { force: true });
+      await succeed(wallet.run(['node', 'boot', ...own(node), '--output', 'handover']));
+      return readKeyring(wallet.path('handover'));
+    };
+    const runTrial = async (node: NodeName): Promise<void> => {
+      const sealed = Buffer.from((await loadKeyring(node)).seal('ann', Buffer.from('share'))).toString('base64');
+      await writeFile(wallet.path('samples'), JSON.stringify({ keyId: 'ann', sealed }));
+      const backup = await findBackup(storage, node, 1);
+      const pieces = pieceOptions(backup, ...NAMES[node].slice(0, 2));
+      await succeed(wallet.on(node, 'restore', '--backup', backup, '--trial', '--samples', 'samples', ...pieces));
+    };
+    const answer = async () => getAnswer(await report(wallet), wallet.name, 'node');
+    await succeed(wallet.run(['keyring', 'create', ...own('north')]));
+    await runTrial('north');
+    expect(await answer()).toMatchObject({
+      survives: 'unknown',
+      reason: `no epoch of ${wallet.name}/south is committed`,
+    });
+    await succeed(wallet.run(['keyring', 'create', ...own('south')]));
+    expect((await answer()).reason).toContain('the custodians of south');
+    await runTrial('south');
+    const ready = await report(wallet);
+    expect(getAnswer(ready, wallet.name, 'node').survives).toBe('yes');
+    expect(ready.unchecked).toContainEqual(expect.stringContaining("the nodes' databases"));
+    expect(ready.keys.map(({ name }) => name)).toContain(`keyring of ${wallet.name}/north`);
+
+    const listExposed = async (): Promise<string[]> => {
+      const { json } = await wallet.run(['offboard', 'Cora', '--format', 'json']);
+      return (at(json, 'holdings') as Holding[]).flatMap(({ kind, description }) =>
+        kind === 'key-share' ? [description] : [],
+      );
+    };
+    const rotate = () => succeed(wallet.run(['keyring', 'rotate', ...own('north')]));
+    const destroy = async (version: number): Promise<void> => {
+      const keyring = await loadKeyring('north');
+      await writeFile(
+        wallet.path('usage'),
+        JSON.stringify(keyring.createUsageReport([keyring.seal('ann', Buffer.from('share'))])),
+      );
+      await succeed(
+        wallet.run([
+          'keyring',
+          'destroy',
+          ...own('north'),
+          '--key-version',
+          `${version}`,
+          '--usage',
+          'usage',
+          '--as',
+          'Ann',
+          '--yes',
+        ]),
+      );
+    };
+    expect(await listExposed()).toEqual([expect.stringContaining('up to version 1')]);
+    // This rotation comes too early: its backup is for the old custodians again.
+    await rotate();
+    await editConfig(wallet, (text) => text.replace(/ *- name: Cora\n(?:.*\n){5}/, ''));
+    await rotate();
+    await destroy(1);
+    expect(await listExposed()).toEqual([expect.stringContaining('up to version 2')]);
+    await destroy(2);
+    expect(await listExposed()).toEqual([]);
   });
 });

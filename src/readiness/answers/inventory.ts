@@ -1,4 +1,4 @@
-import { isUnreadable, type ClusterFacts, type Facts, type WalletFacts } from '../facts/facts.ts';
+import { getNodeReading, isUnreadable, type ClusterFacts, type Facts, type WalletFacts } from '../facts/facts.ts';
 import { listSealRecords } from './seal-quorum.ts';
 
 /** A key of the installation, without its value. */
@@ -81,16 +81,23 @@ function listClusterKeys(facts: Facts, { name, live, seals, snapshots }: Cluster
   ];
 }
 
-function listWalletKeys({ config }: Facts, { name, state }: WalletFacts): readonly KeyEntry[] {
+function listWalletKeys({ config }: Facts, walletFacts: WalletFacts): readonly KeyEntry[] {
+  const { name } = walletFacts;
   const wallet = config.wallets[name];
-  const version = isUnreadable(state) ? null : `epoch ${state.current.epoch}`;
+  const isKeyring = wallet?.kind === 'keyring';
   return Object.entries(wallet?.nodes ?? {}).flatMap(([node, settings]): KeyEntry[] => {
     const { cluster, namespace, mount, backup } = settings;
+    const state = getNodeReading(walletFacts, node);
+    const current = isUnreadable(state) ? undefined : state.current;
+    const version = current?.members.includes(node) === true ? `epoch ${current.epoch}` : null;
     const common = { version, lastRotation: null };
     const share = {
       ...common,
-      name: `key share of ${name}/${node}`,
-      purpose: `signs for the wallet, threshold ${wallet?.threshold}`,
+      name: `${isKeyring ? 'keyring' : 'key share'} of ${name}/${node}`,
+      purpose: isKeyring
+        ? "encrypts the node's database"
+        : `signs for the wallet, threshold ${current?.threshold ?? wallet?.threshold}`,
+      lastRotation: current?.staged.get(node)?.header.versions?.findLast(({ imported }) => !imported)?.created ?? null,
       location: `${[cluster, namespace, mount].filter(Boolean).join('/')}, encrypted to a key ${settings['signing-key'].startsWith('p256:') ? "in the node's HSM" : "on the node's disk"}`,
       holders: [node],
     };

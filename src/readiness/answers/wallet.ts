@@ -1,7 +1,14 @@
-import type { Loss } from '../../config/readiness.ts';
+import { type Loss, LOSSES } from '../../config/readiness.ts';
 import { getLatestBackup } from '../../wallet/shares/backup-reports.ts';
 import { assessLossTolerance, type WalletLossTolerance } from '../../wallet/shares/share-loss-tolerance.ts';
-import { type CommittedWallet, type Facts, isUnreadable, type WalletFacts } from '../facts/facts.ts';
+import {
+  type CommittedWallet,
+  type Facts,
+  getNodeReading,
+  isUnreadable,
+  type WalletFacts,
+  type WalletReading,
+} from '../facts/facts.ts';
 import { isBackupCustodianExposed } from '../offboarding/exposure.ts';
 import {
   type Answer,
@@ -23,11 +30,13 @@ import { assessEachAbsence, assessQuorum, type Quorum } from './quorum.ts';
 export function buildBackupQuorums(
   { config }: Facts,
   people: People,
-  { name: wallet, state }: WalletFacts,
+  walletFacts: WalletFacts,
 ): ReadonlyMap<string, Quorum> {
+  const wallet = walletFacts.name;
   const quorums = new Map<string, Quorum>();
   for (const [node, { backup }] of Object.entries(config.wallets[wallet]?.nodes ?? {})) {
     if (backup === undefined) continue;
+    const state = getNodeReading(walletFacts, node);
     const { drills = [], trial } =
       (isUnreadable(state) ? undefined : getLatestBackup(state.wallet, state.current, node)) ?? {};
     quorums.set(node, {
@@ -54,13 +63,36 @@ export function buildBackupQuorums(
   return quorums;
 }
 
+/** A keyring survives a loss only if the keyring of each of its nodes does. */
 export function assessWallet(
   facts: Facts,
   people: People,
   wallet: WalletFacts,
   clusterAnswers: ReadonlyMap<string, ClusterAnswers>,
 ): Readonly<Record<Loss, Answer>> {
-  const { name, state } = wallet;
+  const parts = [...new Set(wallet.states.values())].map((state) =>
+    assessReading(facts, people, wallet, state, clusterAnswers),
+  );
+  const combine = (loss: Loss): Answer => {
+    const answers = parts.map((part) => part[loss]);
+    const applicable = answers.filter(({ survives }) => survives !== 'not applicable');
+    const [first = answerUnknown('the wallet has no node', `quorate shares status ${wallet.name}`)] = [
+      ...applicable,
+      ...answers,
+    ];
+    return applicable.length > 1 ? requireAll(first.reason, applicable) : first;
+  };
+  return Object.fromEntries(LOSSES.map((loss) => [loss, combine(loss)])) as Record<Loss, Answer>;
+}
+
+function assessReading(
+  facts: Facts,
+  people: People,
+  wallet: WalletFacts,
+  state: WalletReading,
+  clusterAnswers: ReadonlyMap<string, ClusterAnswers>,
+): Readonly<Record<Loss, Answer>> {
+  const { name } = wallet;
   if (isUnreadable(state)) {
     const unknown = answerUnknown(state.problem, `quorate shares status ${name}`);
     return {
@@ -74,7 +106,8 @@ export function assessWallet(
     };
   }
   const { policy } = facts;
-  const quorums = buildBackupQuorums(facts, people, wallet);
+  const { members } = state.current;
+  const quorums = new Map([...buildBackupQuorums(facts, people, wallet)].filter(([node]) => members.includes(node)));
   const canRestore = (node: string): boolean => {
     const quorum = quorums.get(node);
     return quorum !== undefined && !isGap(assessQuorum(quorum, policy));
@@ -90,7 +123,7 @@ export function assessWallet(
     );
   };
   const clusters = [
-    ...new Set(Object.values(facts.config.wallets[name]?.nodes ?? {}).map(({ cluster }) => cluster)),
+    ...new Set(members.flatMap((node) => facts.config.wallets[name]?.nodes[node]?.cluster ?? [])),
   ].flatMap((cluster) => clusterAnswers.get(cluster) ?? []);
   const cluster = survives('cluster');
   // A share that is already lost must be restorable, whichever loss comes next.

@@ -13,18 +13,23 @@ import {
   loadConfiguredWallet,
   type WalletWithConfig,
 } from '../../wallet/cli/load-wallet.ts';
-import { connectToNodeKvStores, type OperatorVaultSession } from '../../wallet/cli/operator-vault-sessions.ts';
-import { listMpcNodeLocations } from '../../wallet/shares/node-locations.ts';
-import { computeWalletState } from '../../wallet/shares/share-version-state.ts';
+import {
+  collectIndependentStatements,
+  connectToNodeKvStores,
+  type OperatorVaultSession,
+} from '../../wallet/cli/operator-vault-sessions.ts';
+import { listMpcNodeLocations, type MpcNodeLocation } from '../../wallet/shares/node-locations.ts';
+import { computeWalletState, isWalletRetired, type Wallet } from '../../wallet/shares/share-version-state.ts';
 import { computeWalletStatus, markRolledBackSharesAsLost } from '../../wallet/shares/status.ts';
 import {
-  collectShareStatusStatements,
+  type CollectedShareStatusStatements,
   findKvStoreAnomalies,
 } from '../../wallet/shares/sync-share-status-statements.ts';
 import { attemptRead } from '../facts/attempt.ts';
-import { type Expiry, isUnreadable, type WalletFacts } from '../facts/facts.ts';
+import { type Expiry, isUnreadable, type WalletFacts, type WalletReading } from '../facts/facts.ts';
 import type { ClusterReading } from './read-live-cluster.ts';
 import { listNodeSecretIds } from '../../wallet/setup/old-secret-ids.ts';
+import { listLiveVersions } from '../../wallet/keyring/keys.ts';
 
 interface WalletSources {
   readonly context: CommandContext;
@@ -43,7 +48,14 @@ export async function readWallet(
 ): Promise<{ readonly facts: WalletFacts; readonly expiries: readonly Expiry[] }> {
   const { context, departures, unchecked } = sources;
   const load = (): Promise<ConfiguredWallet> => loadConfiguredWallet(context, name);
-  const state = await attemptRead(async () => readState(sources, await load()));
+  const read = await attemptRead(async () => ({ states: await readStates(sources, await load()) }));
+  const states = isUnreadable(read)
+    ? new Map(Object.keys(walletConfig.nodes).map((node) => [node, read]))
+    : read.states;
+  if (walletConfig.kind === 'keyring')
+    unchecked.push(
+      `The answers for ${name} cover its keys only. quorate cannot see whether the nodes' databases have backups.`,
+    );
   const secretIds = new Map<string, NonNullable<ReturnType<WalletFacts['secretIds']['get']>>>();
   const expiries: Expiry[] = [];
   for (const [node, { role }] of Object.entries(walletConfig.nodes)) {
@@ -68,7 +80,7 @@ export async function readWallet(
   const backups = departures.some(({ kind }) => kind !== 'node')
     ? await listBackups(sources.config, name, walletConfig)
     : [];
-  return { facts: { name, state, secretIds, backups }, expiries };
+  return { facts: { name, states, secretIds, backups }, expiries };
 }
 
 async function getSession(
@@ -87,22 +99,45 @@ async function getSession(
   return { session: namespace === undefined ? session : session.inNamespace(namespace), clusterId };
 }
 
-async function readState(sources: WalletSources, loaded: ConfiguredWallet): Promise<WalletFacts['state']> {
-  const { wallet } = loaded;
+async function readStates(sources: WalletSources, loaded: ConfiguredWallet): Promise<WalletFacts['states']> {
   const { reached, shared } = await connectToNodeKvStores(sources.context, loaded, (one, node) =>
     getSession(sources, one, node),
   );
-  const collected = await collectShareStatusStatements(wallet, reached);
+  const locations = listMpcNodeLocations(sources.config, loaded.wallet.name, shared);
+  return new Map(
+    (await collectIndependentStatements(loaded, reached)).flatMap(({ own: { wallet }, collected }) => {
+      const reading = evaluateStatements(wallet, collected, locations);
+      return [...wallet.nodes.keys()].map((node) => [node, reading] as const);
+    }),
+  );
+}
+
+function evaluateStatements(
+  wallet: Wallet,
+  collected: CollectedShareStatusStatements,
+  locations: readonly MpcNodeLocation[],
+): WalletReading {
   // An unread store may hold a later epoch, or the report that withdraws a backup.
   for (const [node, { message }] of collected.storeErrors)
     return { problem: `the KV store of ${node} cannot be read: ${message}` };
   const state = computeWalletState(wallet, collected.statements);
   const anomalies = findKvStoreAnomalies(wallet, collected);
   const current = markRolledBackSharesAsLost(state, anomalies).epochs.get(state.committed);
-  if (current === undefined) return { problem: `no epoch of ${wallet.name} is committed`, isEmpty: true };
+  const subject = wallet.kind === 'keyring' ? `${wallet.name}/${[...wallet.nodes.keys()].join()}` : wallet.name;
+  if (current === undefined) return { problem: `no epoch of ${subject} is committed`, isEmpty: true };
+  if (isWalletRetired(state)) return { problem: `${subject} is retired, but still in quorate.yaml`, isEmpty: true };
   const { publicKey, kept } = computeWalletStatus(wallet, state, anomalies);
-  const locations = listMpcNodeLocations(sources.config, wallet.name, shared);
-  return { wallet, current, locations, publicKey, oldestKeptEpoch: kept?.first ?? current.epoch };
+  // A keyring's version is the number of the epoch that added the key.
+  const versions = [...current.staged.values()].flatMap(({ header }) =>
+    listLiveVersions(header).map(({ version }) => version),
+  );
+  return {
+    wallet,
+    current,
+    locations,
+    publicKey,
+    oldestKeptEpoch: Math.min(kept?.first ?? current.epoch, ...versions),
+  };
 }
 
 async function listBackups(config: Config, wallet: string, { nodes }: WalletConfig): Promise<WalletFacts['backups']> {
@@ -115,7 +150,8 @@ async function listBackups(config: Config, wallet: string, { nodes }: WalletConf
         .filter((one) => one.startsWith(`${wallet}-${node}-epoch-`))
         .map((one) => join(parent, one))) {
         const signed = await attemptRead(() => readBackupManifest(folder));
-        if (!isUnreadable(signed)) backups.push({ node, folder, custodians: signed.manifest.custodians });
+        if (!isUnreadable(signed))
+          backups.push({ node, folder, epoch: signed.manifest.header.epoch, custodians: signed.manifest.custodians });
       }
     }
   }

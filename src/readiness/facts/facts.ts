@@ -106,7 +106,8 @@ export interface SignerEntry {
 
 export interface WalletFacts {
   readonly name: string;
-  readonly state: CommittedWallet | UnknownWallet;
+  /** By node. The nodes of a wallet have one state, whereas each node of a keyring has its own. */
+  readonly states: ReadonlyMap<string, WalletReading>;
   /** The SecretIDs of the nodes that are lost, or whose reusable SecretIDs expire. */
   readonly secretIds: ReadonlyMap<
     string,
@@ -116,12 +117,18 @@ export interface WalletFacts {
   readonly backups: readonly {
     readonly node: string;
     readonly folder: string;
+    readonly epoch: number;
     readonly custodians: readonly { readonly name: string; readonly pgp: string }[];
   }[];
 }
 
+export type WalletReading = CommittedWallet | UnknownWallet;
+
+export const getNodeReading = ({ name, states }: WalletFacts, node: string): WalletReading =>
+  states.get(node) ?? { problem: `${node} is not a node of ${name}` };
+
 export interface UnknownWallet extends Unreadable {
-  /** True if all KV stores were read, and no epoch is committed. */
+  /** True if all KV stores were read, and no epoch is committed or the wallet is retired. */
   readonly isEmpty?: true;
 }
 
@@ -131,7 +138,7 @@ export interface CommittedWallet {
   readonly current: ShareEpochState;
   readonly locations: readonly MpcNodeLocation[];
   readonly publicKey: string | undefined;
-  /** The oldest epoch that a node still stores. */
+  /** The oldest epoch whose share, or whose key in a keyring, a node still stores. */
   readonly oldestKeptEpoch: number;
 }
 

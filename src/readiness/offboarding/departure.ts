@@ -2,7 +2,7 @@ import type { Departure } from '../../config/readiness.ts';
 import { appendYaml, hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { People } from '../answers/people.ts';
-import { type Facts, isUnreadable, type WalletFacts } from '../facts/facts.ts';
+import { type Facts, getNodeReading, isUnreadable, type WalletFacts } from '../facts/facts.ts';
 import { renderReplaceCeremonyLoginScript } from '../../recovery-kit/replace-login-script.ts';
 
 export interface DepartureRequest extends Pick<Departure, 'kind' | 'name'> {
@@ -34,7 +34,7 @@ function findNodeExposure({ config, wallets }: Facts, node: string): Exposure {
   return {
     keys: [...keys],
     generations: {},
-    epochs: Object.fromEntries(own.map((wallet) => [wallet.name, requireEpoch(wallet)])),
+    epochs: Object.fromEntries(own.map((wallet) => [wallet.name, requireEpoch(wallet, node)])),
     logins: [],
   };
 }
@@ -77,7 +77,7 @@ function findPersonExposure(facts: Facts, people: People, { name, isAdministrato
         ([node, { backup }]) =>
           [
             `${wallet.name}/${node}`,
-            backup?.custodians.some((one) => isThem(one.name)) === true ? requireEpoch(wallet) : 0,
+            backup?.custodians.some((one) => isThem(one.name)) === true ? requireEpoch(wallet, node) : 0,
           ] as const,
       ),
   );
@@ -93,7 +93,9 @@ function findPersonExposure(facts: Facts, people: People, { name, isAdministrato
   return { keys: [...keys], generations: Object.fromEntries(generations), epochs: Object.fromEntries(epochs), logins };
 }
 
-function requireEpoch({ name, state }: WalletFacts): number {
+function requireEpoch(wallet: WalletFacts, node: string): number {
+  const { name } = wallet;
+  const state = getNodeReading(wallet, node);
   if (!isUnreadable(state)) return state.current.epoch;
   if (state.isEmpty === true) return 0;
   throw new QuorateError('not-ready', `cannot tell which epoch of ${name} is exposed: ${state.problem}`, {

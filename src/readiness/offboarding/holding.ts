@@ -20,3 +20,18 @@ export interface Holding {
   /** The answer that stays at no until then. */
   readonly affects?: { readonly kind: 'cluster' | 'wallet'; readonly name: string; readonly loss: Loss };
 }
+
+/** A keyring's keys outlive its epochs: they are replaced only when they are destroyed. */
+export function describeExposedKeyring(
+  keyring: string,
+  node: string,
+  epoch: number,
+  affects: NonNullable<Holding['affects']>,
+): Holding {
+  return {
+    kind: 'key-share',
+    description: `the keys of the keyring ${keyring}/${node} up to version ${epoch}, until they are destroyed`,
+    next: `quorate keyring rotate ${keyring} --node ${node} # then reseal, and destroy the old versions`,
+    affects,
+  };
+}

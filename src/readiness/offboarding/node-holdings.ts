@@ -1,13 +1,15 @@
 import type { Departure } from '../../config/readiness.ts';
-import { type Facts, isUnreadable } from '../facts/facts.ts';
-import type { Holding } from './holding.ts';
+import { type Facts, getNodeReading, isUnreadable } from '../facts/facts.ts';
+import { describeExposedKeyring, type Holding } from './holding.ts';
 
 /** Lists the keys and credentials on a node's lost machine that still work, in the order of their replacement. */
 export function listNodeHoldings(
   { config, wallets }: Facts,
   { name: node, keys, epochs, time }: Departure,
 ): readonly Holding[] {
-  return wallets.flatMap(({ name: wallet, state, secretIds }) => {
+  return wallets.flatMap((walletFacts) => {
+    const { name: wallet, secretIds } = walletFacts;
+    const state = getNodeReading(walletFacts, node);
     const settings = config.wallets[wallet]?.nodes[node];
     const epoch = epochs[wallet];
     if (settings === undefined || epoch === undefined) return [];
@@ -34,7 +36,10 @@ export function listNodeHoldings(
         next: `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
         affects,
       });
-    if (isUnreadable(state) || state.oldestKeptEpoch <= epoch) {
+    const isExposed = isUnreadable(state) || state.oldestKeptEpoch <= epoch;
+    if (isExposed && config.wallets[wallet]?.kind === 'keyring') {
+      holdings.push(describeExposedKeyring(wallet, node, epoch, affects));
+    } else if (isExposed) {
       const description = `the key share of ${wallet}/${node} in epoch ${epoch}, which works until the wallet is refreshed and that epoch is retired`;
       holdings.push({
         kind: 'key-share',

@@ -8,9 +8,16 @@ import { filterRecordLines, findRecordedChecks } from '../../record/events.ts';
 import type { People } from '../answers/people.ts';
 import { listSealRecords } from '../answers/seal-quorum.ts';
 import { assessSnapshots, formatSnapshotSaveCommand } from '../answers/snapshots.ts';
-import { type ClusterFacts, type Facts, isUnreadable, type SealFacts, type SnapshotFolder } from '../facts/facts.ts';
+import {
+  type ClusterFacts,
+  type Facts,
+  getNodeReading,
+  isUnreadable,
+  type SealFacts,
+  type SnapshotFolder,
+} from '../facts/facts.ts';
 import { isBackupCustodianExposed, isShareExposed } from './exposure.ts';
-import type { Holding } from './holding.ts';
+import { describeExposedKeyring, type Holding } from './holding.ts';
 import { getLoginScriptPath, getRotationScriptPath } from './script-paths.ts';
 import { getVaultCliName } from '../../vault/cluster/detect-vault-or-bao-cli.ts';
 import { CEREMONY_LOGIN_REPLACED_CHECK } from '../../ceremony/plan/replace-secret-id.ts';
@@ -163,8 +170,10 @@ function listSnapshots(
 }
 
 function listBackupHoldings({ config, wallets }: Facts, people: People, departure: Departure): readonly Holding[] {
-  return wallets.flatMap(({ name: wallet, state, backups }) =>
-    Object.entries(config.wallets[wallet]?.nodes ?? {}).flatMap(([node, { backup }]) => {
+  return wallets.flatMap((walletFacts) =>
+    Object.entries(config.wallets[walletFacts.name]?.nodes ?? {}).flatMap(([node, { backup }]) => {
+      const { name: wallet, backups } = walletFacts;
+      const state = getNodeReading(walletFacts, node);
       const affects = { kind: 'wallet', name: wallet, loss: 'custodian' } as const;
       const name = `${wallet}/${node}`;
       const holdings: Holding[] = [];
@@ -189,23 +198,27 @@ function listBackupHoldings({ config, wallets }: Facts, people: People, departur
         (state.current.backups.get(node) ?? []).some(
           ({ custodians }) => custodians !== state.wallet.backups?.get(node),
         );
-      if (isCurrentShareExposed)
+      const exposedBackups = backups.filter(
+        (one) =>
+          one.node === node &&
+          one.custodians.some(
+            ({ name: owner, pgp }) =>
+              departure.keys.includes(pgp) || (departure.kind === 'person' && people.isSubjectOf(departure, owner)),
+          ),
+      );
+      if (config.wallets[wallet]?.kind === 'keyring') {
+        const currentEpoch = isCurrentShareExposed && !isUnreadable(state) ? state.current.epoch : 0;
+        const lastExposed = Math.max(exposedEpoch, currentEpoch, ...exposedBackups.map(({ epoch }) => epoch));
+        if (isUnreadable(state) || state.oldestKeptEpoch <= lastExposed)
+          holdings.push(describeExposedKeyring(wallet, node, lastExposed, affects));
+      } else if (isCurrentShareExposed)
         holdings.push({
           kind: 'key-share',
           description: `a piece of the passphrase of a backup of the current key share of ${name}`,
           next: `quorate shares refresh ${wallet} --next # while the MPC program refreshes the shares`,
           affects,
         });
-      const folders = backups
-        .filter(
-          (one) =>
-            one.node === node &&
-            one.custodians.some(
-              ({ name: owner, pgp }) =>
-                departure.keys.includes(pgp) || (departure.kind === 'person' && people.isSubjectOf(departure, owner)),
-            ),
-        )
-        .map(({ folder }) => folder);
+      const folders = exposedBackups.map(({ folder }) => folder);
       if (folders.length > 0) {
         const description = `${formatCount(folders.length, 'backup', 'backups')} of ${name} that the old piece helps to decrypt; delete only after a later epoch's backup has passed its drills`;
         // While another holding remains, these backups may be the only ones.
