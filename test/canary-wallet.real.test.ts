@@ -101,6 +101,23 @@ it('no share, piece or backup passphrase comes out of a wallet command', async (
 
     await onNorth(0, 'confirm', '--signature', signChallenge((await wallet.bootShare('north')).challenge));
     await onNorth(0, 'revert', '--to', '1');
+
+    // The node logs in with a token, which quorate cannot revoke.
+    const recover = ['node', 'recover', '--node', 'north', '--home', wallet.path('north'), '--yes'];
+    await wallet.enroll('north');
+    await run(5, [...recover, '--share-file', join(inputs, 'piece-0')]);
+    await run(5, [...recover, ...pieceOptions(backup, 'Bert'), '--share-fd', '0'], pieces[0]);
+    await wallet.loseEpochKey('north', 2);
+    const recovering = run(5, [...recover, '--remote', 'recovery']);
+    const recoveryInvitation = await waitForInvitation(wallet.path('recovery'));
+    for (const name of ['Anna', 'Cora']) {
+      const joined = await succeed(custodians.join(wallet, name, recoveryInvitation));
+      printed.set(`ceremony join of a recovery as ${name}`, joined);
+      await handIn({ desk: wallet.folder, handover: wallet.path('recovery') }, joined.receipt);
+    }
+    await recovering;
+    expect(await wallet.heldEpochs('north')).toEqual([2]);
+
     await run(0, [
       'shares',
       'replace-key',

@@ -15,6 +15,9 @@ export function listNodeHoldings(
     if (settings === undefined || epoch === undefined) return [];
     const affects = { kind: 'wallet', name: wallet, loss: 'node' } as const;
     const target = `${wallet} --node ${node}`;
+    const isKeyPinned = keys.includes(settings['signing-key']);
+    // Until a new machine has its key pinned, one ceremony replaces the key and the logins of all wallets.
+    const recover = isKeyPinned ? `quorate node recover --node ${node} # on the new machine` : undefined;
     const holdings: Holding[] = [];
     const listed = secretIds.get(node) ?? [];
     const old = isUnreadable(listed)
@@ -22,18 +25,18 @@ export function listNodeHoldings(
       : listed
           .filter(({ created }) => Date.parse(created) <= Date.parse(time))
           .map(({ accessor }) => `accessor ${accessor}`);
-    if (keys.includes(settings['signing-key']))
+    if (recover !== undefined)
       holdings.push({
         kind: 'signing-key',
         description: `the signing key of ${wallet}/${node}`,
-        next: `quorate shares replace-key ${target} --key NEW_KEY`,
+        next: recover,
         affects,
       });
     if (old.length > 0)
       holdings.push({
         kind: 'secret-id',
         description: `SecretIDs of ${wallet}/${node}: ${old.join(', ')}`,
-        next: `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
+        next: recover ?? `quorate shares setup ${target} --secret-ids DIR --destroy-old-secret-ids`,
         affects,
       });
     const isExposed = isUnreadable(state) || state.oldestKeptEpoch <= epoch;
@@ -44,7 +47,7 @@ export function listNodeHoldings(
       holdings.push({
         kind: 'key-share',
         description,
-        next: `quorate shares restore ${target} --backup DIR # then refresh the shares`,
+        next: recover ?? `quorate shares restore ${target} --backup DIR # then refresh the shares`,
         affects,
       });
     }

@@ -13,55 +13,52 @@ const listCopies = (config: Config, { backup }: NodeConfig): { folder: string; r
   (backup?.copies ?? []).map((copy) => ({ ...copy, folder: resolve(config.folder, copy.folder) }));
 
 export function renderWalletLosses(config: Config): string[] {
-  return Object.entries(config.wallets).flatMap(([wallet, { threshold, nodes }]) => [
-    heading(2, `The wallet ${wallet}`),
+  return Object.entries(config.wallets).flatMap(([wallet, { kind, threshold, nodes }]) => [
+    heading(2, `The ${kind ?? 'wallet'} ${wallet}`),
     paragraph(
-      `${threshold} of the nodes ${Object.keys(nodes).join(', ')} sign together. Delete nothing. Recover a node's`,
-      `cluster first. The operator's commands need an operator's login: add ${code('--login')} if it is not the one in`,
-      `${code('quorate.yaml')}.`,
+      kind === 'keyring'
+        ? `Each of the nodes ${Object.keys(nodes).join(', ')} has the keys of its own database.`
+        : `${threshold} of the nodes ${Object.keys(nodes).join(', ')} sign together.`,
+      "Delete nothing. Recover a node's cluster first.",
     ),
     ...Object.entries(nodes).flatMap(([name, node]) => renderLostNode(config, wallet, name, node)),
   ]);
 }
 
 function renderLostNode(config: Config, wallet: string, name: string, node: NodeConfig): string[] {
-  const target = `${wallet} --node ${name}`;
-  const usesAppRole = resolveMpcNodeAuth(wallet, name, node)?.method === 'approle';
   const copies = listCopies(config, node).map(formatLocation).join(', ');
+  const isKeyring = config.wallets[wallet]?.kind === 'keyring';
+  const others = Object.entries(config.wallets).flatMap(([other, { nodes }]) =>
+    other !== wallet && Object.hasOwn(nodes, name) ? [other] : [],
+  );
+  const login =
+    resolveMpcNodeAuth(wallet, name, node)?.method === 'approle'
+      ? "replaces the node's SecretIDs"
+      : "asks you to revoke the old machine's credential";
   return [
     heading(3, `${wallet}: the node ${name} is lost`, `wallet/${wallet}/${name}`),
     paragraph(
-      `The node stores its share in the cluster ${code(node.cluster)}. If it still has its signing key, skip`,
-      `${code('enroll')} and ${code('replace-key')}. On the new node, create a signing key:`,
+      `The node stores its ${isKeyring ? 'keys' : 'share'} in the cluster ${code(node.cluster)}. Run these commands on the new machine. They need`,
+      `an administrator's login to that cluster, under ${code('auth')} in ${code('quorate.yaml')}. The first one creates the`,
+      `node's role if the cluster lacks it. The second one pins a new signing key in ${code('quorate.yaml')}, ${login}, and`,
+      `restores the backup.${others.length === 0 ? '' : ` Run it only once: it also recovers ${others.join(', ')}.`}`,
     ),
-    commands(`quorate shares enroll ${wallet}`),
+    commands(`quorate shares setup ${wallet} --node ${name}`, `quorate node recover --node ${name}`),
+    node.backup === undefined
+      ? paragraph(
+          '**This node has no backup.** If a threshold of the other nodes remains, have your MPC program generate a new',
+          'share for it in a key refresh. Otherwise the wallet cannot sign again.',
+        )
+      : paragraph(
+          `The ceremony needs ${formatBackupQuorum(node.backup)}, and the node's newest backup${copies === '' ? '' : ` in ${copies}`}.`,
+          `Name another folder with ${code('--backups')}. If all clusters were restored from older snapshots, confirm that`,
+          `no later backup exists, and add ${code('--accept commit-record --reason TEXT')}. To decrypt the backup with only`,
+          `gpg and Python, follow its ${code('README.txt')}.`,
+        ),
     paragraph(
-      `As an operator, with ${code('NEW_KEY')} set to the printed key. Then give the node the changed`,
-      `${code('quorate.yaml')}${usesAppRole ? ' and its new SecretID' : ''}.`,
+      `Then distribute the changed ${code('quorate.yaml')}, start the node, sign a test message, and`,
+      isKeyring ? 'rotate the keyring and reseal the records.' : 'refresh the shares.',
     ),
-    commands(
-      `quorate shares replace-key ${target} --key "$NEW_KEY"`,
-      `quorate shares setup ${target}${usesAppRole ? ' --secret-ids secrets' : ''}`,
-      `quorate shares refresh ${wallet}`,
-    ),
-    ...(node.backup === undefined
-      ? [
-          paragraph(
-            '**This node has no backup.** If a threshold of the other nodes remains, have your MPC program generate a new',
-            'share for it in a key refresh. Otherwise the wallet cannot sign again.',
-          ),
-        ]
-      : [
-          paragraph(
-            `On the node, with ${formatBackupQuorum(node.backup)}, and with ${code('BACKUP')} set to the node's newest`,
-            `backup${copies === '' ? '' : ` in ${copies}`}:`,
-          ),
-          commands(`quorate shares restore ${target} --backup "$BACKUP"`),
-          paragraph(
-            'Then start the node, sign a test message, and refresh the shares. To decrypt the backup with only gpg and',
-            `Python, follow its ${code('README.txt')}.`,
-          ),
-        ]),
   ];
 }
 

@@ -120,6 +120,29 @@ describe('node recover', () => {
     for (const { name } of site.wallets) expect(await site.readFormerKeys(name)).toHaveLength(1);
   });
 
+  it('restores a member during a resharing, and says that a joining node has nothing to restore', async () => {
+    const site = await createSite({});
+    const { desk } = site;
+    await site.refresh();
+    const { json } = await succeed(desk.operator('enroll', '--home', desk.path('old-west')));
+    const config = parse(await site.readConfig()) as unknown;
+    const auth = { 'method': 'approle', 'role-id': 'west', 'secret-id-file': 'west.secret-id' };
+    const west = { 'cluster': 'south', 'mount': 'west', 'signing-key': at(json, 'signingKey'), auth };
+    Object.assign(at(config, 'wallets', desk.name) as object, { 'accept-shared-root': true });
+    Object.assign(at(config, 'wallets', desk.name, 'nodes') as object, { west });
+    await writeFile(desk.path('quorate.yaml'), renderYaml(config));
+    await succeed(desk.operator('reshare', '--nodes', 'north,south,west', '--yes'));
+    await succeed(desk.operator('setup', '--yes'));
+
+    const options = ['--home', 'west', '--yes', '--format', 'json'];
+    const joining = await desk.run(['node', 'recover', '--node', 'west', ...options]);
+    const problem = expect.stringContaining('west is not a member of the committed epoch 1') as unknown;
+    expect(joining, joining.stderr).toMatchObject({ status: 5, json: { recovery: { unfinished: [{ problem }] } } });
+    await site.loseMachine();
+    await succeed(site.recover(...(await site.pieces(1))));
+    await expectRecovered(site);
+  });
+
   it('asks each custodian once at a terminal, and records a manual revocation', async () => {
     const site = await createSite({}, { auth: undefined, role: undefined });
     const { desk } = site;

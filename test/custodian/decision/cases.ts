@@ -54,12 +54,20 @@ export const SCRIPT_FIELDS = {
   'restore': { ceremony: 'restore-snapshot', file: 'a.snap' },
   'recovery': { ceremony: 'recover', record: 'records/failed' },
   'wallet restore': { ceremony: 'restore-share', wallet: 'hot', node: 'north', backup: 'backup' },
+  'node recovery': { ceremony: 'recover-node', node: 'north', wallets: ['hot', 'customers'] },
 };
 export type ScriptName = keyof typeof SCRIPT_FIELDS;
 
 export const renderScript = (fields: object): string => renderYaml({ title: 'A ceremony', cluster: 'prod', ...fields });
 
 const messages = [{ holder: 'Alice', ciphertext: 'AAAA', single: false }];
+const pieceRequest = {
+  nonce: NONCE,
+  recipient: 'key',
+  signature: 'AAAA',
+  manifest: { text: '', signature: '' },
+  messages,
+};
 const root = { nonce: NONCE, purpose: 'rotate-root-key' } as const;
 const recovery = { nonce: NONCE, purpose: 'rotate-recovery-key' } as const;
 
@@ -76,13 +84,7 @@ export const TASKS = {
   'root token': { give: 'root-token', nonce: NONCE },
   'compare': { give: 'nothing', nonce: NONCE },
   'decrypt': { give: 'proof', nonce: NONCE, messages },
-  'backup piece': {
-    give: 'backup-piece',
-    nonce: NONCE,
-    recipient: 'key',
-    signature: 'AAAA',
-    manifest: { text: '', signature: '' },
-    messages,
-  },
+  'backup piece': { give: 'backup-piece', ...pieceRequest },
+  'backup pieces': { give: 'backup-pieces', nonce: NONCE, requests: [pieceRequest] },
 } satisfies Record<string, CustodianTask>;
 export type TaskName = keyof typeof TASKS;

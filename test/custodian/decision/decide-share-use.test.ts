@@ -75,7 +75,11 @@ const OPERATIONS = {
 } satisfies Record<string, OperationFacts | undefined>;
 
 const SHARES = ['current', 'previous', 'new', 'unlisted'] as const;
-const BACKUPS = { own: { wallet: 'hot', node: 'north' }, other: { wallet: 'hot', node: 'south' } };
+const BACKUPS = {
+  own: { wallet: 'hot', node: 'north' },
+  other: { wallet: 'hot', node: 'south' },
+  unlisted: { wallet: 'cold', node: 'north' },
+};
 
 interface Case {
   readonly script: ScriptName;
@@ -120,6 +124,7 @@ const HONEST: readonly Row[] = [
   { ...APPROVED, script: ['init', 'rotation', 'recovery key rotation'], task: ['decrypt'] },
   { ...CLUSTER, script: ['seal'], task: ['compare'] },
   { ...CLUSTER, script: ['wallet restore'], task: ['backup piece'], backup: ['own'] },
+  { ...CLUSTER, script: ['node recovery'], task: ['backup pieces'], backup: ['own'] },
   { ...APPROVED, script: ['init'], task: UNSEALS, share: ['new', 'unlisted'] },
   { ...APPROVED, script: ['restore', 'recovery'], task: UNSEALS },
   { ...APPROVED, ...OWN_SERVERS, script: ['rotation'], task: UNSEALS, share: NOT_EARLIER },
@@ -154,7 +159,7 @@ function* listCases(script: ScriptName): Generator<Case> {
         for (const review of ['reviewed', 'accepted', 'unreviewed'] as const)
           for (const seal of keysOf(SEALS))
             for (const operation of keysOf(OPERATIONS))
-              for (const backup of task === 'backup piece' ? keysOf(BACKUPS) : (['own'] as const))
+              for (const backup of task.startsWith('backup piece') ? keysOf(BACKUPS) : (['own'] as const))
                 yield { script, task, share, namespace, review, seal, operation, backup };
 }
 
@@ -176,6 +181,7 @@ function decide(
       peers: ['one', 'two'],
       namespaces: ['team'],
       backup: BACKUPS[backup],
+      backups: [{ wallet: 'customers', node: 'north' }, BACKUPS[backup]],
       ...own,
     },
     { seals: SEALS[seal], operation: OPERATIONS[operation] },
