@@ -14,7 +14,7 @@ import {
   type MpcNodeDeployment,
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
-  buildNodeBootTlsFlags,
+  buildNodeBootFlags,
 } from './mpc-node-environment-variables.ts';
 
 export interface KubernetesOptions extends NodeNetworkOptions {
@@ -111,7 +111,7 @@ function buildStatefulSet(
 ): StatefulSet {
   const { wallet, waitSeconds, program } = deployment;
   const { image, port, login, maintenance, probes, memory } = options;
-  const bootOptions = ['--wait', waitSeconds.toString(), ...buildNodeBootTlsFlags(deployment)];
+  const bootOptions = ['--wait', waitSeconds.toString(), ...buildNodeBootFlags(deployment)];
   const bootCommand = ['quorate', 'node', 'boot', wallet, ...bootOptions, '--exec', '--', ...program];
   const matchLabels = { ...metadata.labels };
   const environment = {

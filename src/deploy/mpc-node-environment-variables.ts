@@ -1,5 +1,6 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import type { Wallet } from '../wallet/shares/share-version-state.ts';
+import type { FixedKey } from '../wallet/keyring/keys.ts';
 
 /** The settings from which a node's unit file or manifests are generated. Contains no secrets. */
 export interface MpcNodeDeployment {
@@ -16,6 +17,7 @@ export interface MpcNodeDeployment {
   readonly mount: string;
   readonly namespace?: string;
   readonly clusterId?: string;
+  readonly fixedKey?: FixedKey;
   readonly program: readonly string[];
   /** How long the node waits for its Vault server. */
   readonly waitSeconds: number;
@@ -24,9 +26,13 @@ export interface MpcNodeDeployment {
 /** The in-memory folder from which the program reads its certificate and trusted roots. */
 export const NODE_TLS_FOLDER = '/run/quorate-tls';
 
-/** Returns the arguments that make `quorate node boot` write the node's certificate first. */
-export const buildNodeBootTlsFlags = ({ tlsRoots }: MpcNodeDeployment): readonly string[] =>
-  tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER];
+/** Returns the arguments of `quorate node boot` for the node's certificate and its fixed key. */
+export const buildNodeBootFlags = ({ tlsRoots, fixedKey }: MpcNodeDeployment): readonly string[] => [
+  ...(tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER]),
+  ...(fixedKey === undefined
+    ? []
+    : ['--key-version', fixedKey.version.toString(), '--key-encoding', fixedKey.encoding]),
+];
 
 /** Returns the environment variables for `quorate node boot`, except the auth settings. */
 export function buildMpcNodeEnvironmentVariables(deployment: MpcNodeDeployment): Readonly<Record<string, string>> {

@@ -2,7 +2,7 @@ import {
   type MpcNodeDeployment,
   buildMpcNodeEnvironmentVariables,
   NODE_TLS_FOLDER,
-  buildNodeBootTlsFlags,
+  buildNodeBootFlags,
 } from './mpc-node-environment-variables.ts';
 
 interface UnitOptions {
@@ -66,7 +66,7 @@ export function renderMpcNodeSystemdUnit(
     QUORATE_LOGIN: login,
   };
   const readyArgs = programNotifies ? [] : ['--ready'];
-  const options = ['--wait', waitSeconds.toString(), ...buildNodeBootTlsFlags(deployment), ...readyArgs];
+  const options = ['--wait', waitSeconds.toString(), ...buildNodeBootFlags(deployment), ...readyArgs];
   const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
   return [
     '[Unit]',

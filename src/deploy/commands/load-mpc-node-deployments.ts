@@ -4,9 +4,12 @@ import { QuorateError } from '../../core/errors.ts';
 import type { MpcNodeDeployment } from '../mpc-node-environment-variables.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../../wallet/cli/load-wallet.ts';
+import type { OptionValues } from '../../cli/command.ts';
+import { fixedKeyOptions, parseFixedKey } from '../../wallet/cli/fixed-key-options.ts';
 
 export const nodeDeploymentOptions = {
   ...walletOptions,
+  ...fixedKeyOptions,
   wait: { value: 'SECONDS', description: 'how long an MPC node waits for its Vault server (default: 300)' },
   tls: { description: 'issue and renew a TLS certificate for each MPC node, for node-to-node traffic' },
 } as const;
@@ -25,12 +28,13 @@ export async function loadNodeDeployments(
   context: CommandContext,
   name: string,
   program: readonly string[] | undefined,
-  values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
+  values: OptionValues<typeof nodeDeploymentOptions>,
 ): Promise<Deployments> {
   if (program?.length === 0)
     throw new QuorateError('usage', "missing command: specify the MPC node's program after --");
   const known = await loadConfiguredWallet(context, name, values);
   const waitSeconds = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
+  const fixedKey = parseFixedKey(known.wallet, values);
   const clusters = (await context.config())?.clusters ?? {};
   const tlsRoots = values.tls === true ? known.tlsRoots : undefined;
   if (tlsRoots !== undefined) {
@@ -48,7 +52,7 @@ export async function loadNodeDeployments(
     return {
       ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
       ...{ addresses, mount, program: program ?? [], waitSeconds, safeguards: known.wallet },
-      ...omitUndefined({ namespace: nodeNamespace, clusterId, tlsRoots }),
+      ...omitUndefined({ namespace: nodeNamespace, clusterId, tlsRoots, fixedKey }),
     };
   });
   return { known, all };

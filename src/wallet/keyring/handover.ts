@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import { encodeBase64Bytes } from '../shares/exec-with-shares.ts';
 import type { LoadedKeyShare } from '../shares/load-shares-at-boot.ts';
-import { decodeKeyringKeys, findSealingVersion, listUsableVersions } from './keys.ts';
+import { decodeKeyringKeys, findSealingVersion, type FixedKey, listUsableVersions } from './keys.ts';
 
 /**
  * Serialises the hand-over's `keyring` object. A version without a backup is included, so that it can open records,
@@ -34,7 +34,7 @@ export function serialiseKeyring(loaded: LoadedKeyShare): Uint8Array {
  * Returns one version's key, for a program that takes a fixed key. The caller wipes it.
  * @throws QuorateError `usage` (no such version), `backup-missing`.
  */
-export function serialiseKey(loaded: LoadedKeyShare, version: number, encoding: 'raw' | 'hex' | 'base64'): Uint8Array {
+export function serialiseKey(loaded: LoadedKeyShare, { version, encoding }: FixedKey): Uint8Array {
   const { header, share, isBackedUp } = loaded;
   const keys = decodeKeyringKeys(header, share);
   const key = keys.find((one) => one.version === version)?.key;

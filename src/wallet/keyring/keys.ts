@@ -14,6 +14,12 @@ export interface KeyringKey {
   readonly key: Uint8Array;
 }
 
+/** The one key that a program gets instead of the keyring. */
+export interface FixedKey {
+  readonly version: number;
+  readonly encoding: 'raw' | 'hex' | 'base64';
+}
+
 export function listLiveVersions({ versions = [] }: Pick<ShareHeader, 'versions'>): KeyringVersion[] {
   return versions.filter(({ destroyed }) => destroyed === undefined);
 }

@@ -2,7 +2,6 @@ import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/command-context.ts';
-import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError, rethrowUnexpected } from '../../../core/errors.ts';
 import {
   loadConfiguredWallet,
@@ -12,19 +11,16 @@ import {
 } from '../../cli/load-wallet.ts';
 import type { LoadedKeyShare, NodeBootResult } from '../../shares/load-shares-at-boot.ts';
 import type { MpcNode } from '../../shares/mpc-node-types.ts';
+import { fixedKeyOptions, parseFixedKey } from '../../cli/fixed-key-options.ts';
 
 const BACKUP_FOLDER_TIMEOUT_MS = 5000;
 
 export const keyringBootOptions = {
-  'keyring': {
+  keyring: {
     value: 'NAME',
     description: "also hand over this keyring from quorate.yaml, beside the wallet's shares",
   },
-  'key-version': {
-    value: 'N',
-    description: 'for a keyring: hand over only this key instead of JSON, to a program that takes one fixed key',
-  },
-  'key-encoding': { value: 'NAME', description: 'with --key-version: raw (default), hex or base64' },
+  ...fixedKeyOptions,
 } as const;
 
 type Values = OptionValues<typeof keyringBootOptions> &
@@ -56,16 +52,9 @@ export async function planKeyringBoot(
   values: Values,
 ): Promise<KeyringBoot | undefined> {
   const isKeyring = named.wallet.kind === 'keyring';
-  const version =
-    values['key-version'] === undefined ? undefined : parseIntegerOption(values['key-version'], '--key-version');
-  const encoding = (['raw', 'hex', 'base64'] as const).find((one) => one === (values['key-encoding'] ?? 'raw'));
-  if (encoding === undefined || (version === undefined && values['key-encoding'] !== undefined))
-    throw new QuorateError('usage', '--key-encoding requires --key-version, and takes raw, hex or base64');
-  if (version !== undefined && (!isKeyring || values.tls === '-'))
-    throw new QuorateError(
-      'usage',
-      '--key-version hands over nothing but the key: name a keyring as WALLET, and omit "--tls -"',
-    );
+  const fixedKey = parseFixedKey(named.wallet, values);
+  if (fixedKey !== undefined && values.tls === '-')
+    throw new QuorateError('usage', 'with --key-version, --tls needs a folder instead of a dash');
   const other = values.keyring === undefined ? undefined : await loadConfiguredWallet(context, values.keyring, values);
   if (other !== undefined && (isKeyring || other.wallet.kind !== 'keyring'))
     throw new QuorateError('usage', '--keyring names a keyring, and WALLET then names a wallet');
@@ -77,7 +66,7 @@ export async function planKeyringBoot(
     serialise: async (boot, embed) => {
       const loaded = boot?.shares[0] as LoadedKeyShare;
       const { serialiseKey, serialiseKeyring } = await import('../../keyring/handover.ts');
-      if (version !== undefined) return serialiseKey(loaded, version, encoding);
+      if (fixedKey !== undefined) return serialiseKey(loaded, fixedKey);
       const bytes = embed(serialiseKeyring(loaded));
       if (!loaded.isBackedUp && loaded.header.versions?.at(-1)?.version === loaded.epoch)
         context.output.warn(

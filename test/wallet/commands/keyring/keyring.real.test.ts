@@ -246,8 +246,11 @@ describe('a keyring', () => {
   it("boots from the variables of its systemd unit, and refuses a wallet's commands", async () => {
     const { fixture, keyring } = await setUp();
     await succeed(keyring('create'));
-    const unit = await succeed(fixture.run(['deploy', 'systemd', fixture.name, '--node', 'north', '--', '/bin/true']));
+    const unit = await succeed(
+      fixture.run(['deploy', 'systemd', fixture.name, '--node', 'north', '--key-version', '1', '--', '/bin/true']),
+    );
     expect(unit.stdout).toContain('QUORATE_WALLET_KIND=keyring');
+    expect(unit.stdout).toMatch(/--key-version"? "?1/);
     const bare = fixture.path('bare');
     await mkdir(bare);
     const { cluster } = fixture.clusters.north;

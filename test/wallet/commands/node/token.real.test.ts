@@ -6,8 +6,12 @@ import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { type Ended, errorCode, startQuorate, untilSaid } from '../../../support/quorate.ts';
 import { type SoftHsm, softHsm, type SoftToken } from '../../../support/softhsm.ts';
 import { asNode, decisionWords, handedOver, NODES, sharedWallet } from '../../../support/wallet.ts';
+import { appendYaml } from '../../../../src/core/documents/edit-yaml.ts';
+import { sharedCustodians } from '../../../support/wallet-backup.ts';
+import { succeed } from '../../../support/wallet-fixture.ts';
 
 const shared = sharedWallet();
+const custodians = sharedCustodians();
 let hsm: SoftHsm;
 let token: SoftToken;
 let home: string;
@@ -119,6 +123,33 @@ describe('a node whose keys are in a PKCS#11 token', () => {
     const { status, stdout, stderr } = await waiting.ended;
     expect(status, stderr).toBe(0);
     expect(handedOver(stdout)).toEqual(['2: north 2']);
+  });
+
+  it('keeps a keyring there too, and hands both over with a PIN that can be read once', async () => {
+    const { folder } = shared();
+    const file = join(folder, 'quorate.yaml');
+    const original = await readFile(file, 'utf8');
+    const { nodes } = await custodians.plan();
+    const keys = { ...shared().keys, north: signingKey };
+    const entries = NODES.map(
+      (node) => [node, { 'cluster': node, 'signing-key': keys[node], ...nodes[node] }] as const,
+    );
+    await writeFile(
+      file,
+      appendYaml(original, ['wallets'], {
+        customers: { kind: 'keyring', threshold: 2, nodes: Object.fromEntries(entries) },
+      }),
+    );
+    await succeed(run(['shares', 'enroll', 'customers', '--home', home]));
+    for (const verb of ['create', 'rotate']) await succeed(run(['keyring', verb, 'customers', ...onNorth()]));
+    expect((await keysOnToken()).filter((label) => label.includes('customers'))).toEqual(['quorate-customers-epoch-2']);
+    const words = ['node', 'boot', 'treasury', '--keyring', 'customers', ...onNorth(), '--pin-fd', '0'];
+    const options = { cwd: folder, launcher: true, env: hsm.env, input: token.pin };
+    const { stdout } = await succeed(
+      startQuorate([...words, '--exec', '--', '/bin/sh', '-c', 'cat <&3'], options).ended,
+    );
+    expect(JSON.parse(stdout)).toMatchObject({ shares: [{ epoch: 2 }], keyring: { name: 'customers', current: 2 } });
+    await writeFile(file, original);
   });
 
   it('refuses keys that were brought from outside, or twice', async () => {
