@@ -56,7 +56,7 @@ it("reports a platform's program that does not start, and stops the other one", 
     'platform-node.cjs',
   );
   expect([ended.status, errorCode(ended)], ended.stderr).toEqual([2, 'program-failed']);
-  expect(ended.stderr).toMatch(/step 8 of the rehearsal[^]*south is broken/);
+  expect(ended.stderr).toMatch(/step 8 of the rehearsal[^]*south\s+is\s+broken/);
   await waitUntilNoProcessIn(ended.directory);
 });
 
