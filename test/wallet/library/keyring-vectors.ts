@@ -16,9 +16,7 @@ interface Vectors {
   readonly usage: object;
 }
 
-export const VECTORS = JSON.parse(
-  readFileSync(join(import.meta.dirname, '../../../docs/keyring-vectors.json'), 'utf8'),
-) as Vectors;
+export const VECTORS = JSON.parse(readFileSync(join(import.meta.dirname, 'vectors.json'), 'utf8')) as Vectors;
 
 export const fromHex = (hex: string): Buffer => Buffer.from(hex, 'hex');
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
