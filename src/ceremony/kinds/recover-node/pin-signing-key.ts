@@ -31,6 +31,8 @@ export async function pinSigningKey(run: CeremonyContext, machine: ReplacementMa
   for (const target of targets.filter(({ nodeConfig }) => nodeConfig['signing-key'] !== key)) {
     const { lastEpoch } = await assessWallet(machine, target);
     changes.push({ wallet: target.name, node, key, oldKey: target.nodeConfig['signing-key'], lastEpoch });
+    // The lines of the diff do not name their wallets.
+    run.people.say(`  ${target.name}: the old key is to stay valid up to epoch ${lastEpoch}`);
   }
   if (changes.length > 0) {
     await machine.pinKey(changes, `Change quorate.yaml, and revoke the logins of ${node}'s old machine?`);
