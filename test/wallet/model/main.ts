@@ -1,8 +1,8 @@
 import { registerHooks } from 'node:module';
-import type { Options, Recovery } from './history.ts';
+import type { Options, Recovery } from './outcome.ts';
 
 /*
- * node test/wallet/model/main.ts FIRST-SEED COUNT [backups] [losses]
+ * node test/wallet/model/main.ts FIRST-SEED COUNT [resharing | keyring] [backups] [losses] [careless]
  *
  * Plays histories, and prints their summary as JSON. It is a process of its own, because test workers share their modules,
  * and the stand-ins for cryptography must reach no other test.
@@ -13,6 +13,8 @@ export interface Summary {
   readonly failures: string[];
   /** How many histories needed each kind of recovery. */
   readonly recoveries: Partial<Record<Recovery, number>>;
+  /** How many histories reached each change. */
+  readonly reached: Record<string, number>;
   retirements: number;
 }
 
@@ -32,16 +34,22 @@ registerHooks({
 });
 
 const { playHistory } = await import('./history.ts');
+const { playKeyringHistory } = await import('./keyring-history.ts');
 const [first, count, ...flags] = process.argv.slice(2);
-const options: Options = { backups: flags.includes('backups'), losses: flags.includes('losses') };
-const summary: Summary = { failures: [], recoveries: {}, retirements: 0 };
+const kind = (['resharing', 'keyring'] as const).find((one) => flags.includes(one));
+const options: Options = {
+  ...(kind !== undefined && { kind }),
+  backups: flags.includes('backups'),
+  losses: flags.includes('losses'),
+  careless: flags.includes('careless'),
+};
+const summary: Summary = { failures: [], recoveries: {}, reached: {}, retirements: 0 };
 for (let seed = Number(first); seed < Number(first) + Number(count); seed += 1) {
-  const outcome = await playHistory(seed, options).catch((error: unknown) => String(error));
-  if (typeof outcome === 'string' || !outcome.isAlive || outcome.violations.length > 0) {
+  const outcome = await (kind === 'keyring' ? playKeyringHistory : playHistory)(seed, options);
+  if (!outcome.isAlive || outcome.violations.length > 0)
     summary.failures.push(`seed ${seed}: ${JSON.stringify(outcome)}`);
-  }
-  if (typeof outcome === 'string') continue;
   for (const recovery of outcome.recoveries) summary.recoveries[recovery] = (summary.recoveries[recovery] ?? 0) + 1;
+  for (const change of outcome.reached) summary.reached[change] = (summary.reached[change] ?? 0) + 1;
   summary.retirements += outcome.retirements;
 }
 console.log(JSON.stringify(summary));

@@ -4,6 +4,7 @@ import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/r
 import { loadSharesAtNodeBoot, type LoadedKeyShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { sha256OfText } from '../../../src/wallet/shares/envelope.ts';
 import {
+  type BackupReport,
   type ShareEpochState,
   verifyStatementAndGetShareEpoch,
   computeWalletState,
@@ -14,6 +15,7 @@ import {
   mergeShareStatusStatements,
   addShareStatusStatements,
 } from '../../../src/wallet/shares/merge-share-status-statements.ts';
+import { getLatestNodeSet, getNodeSet } from '../../../src/wallet/shares/node-sets.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/mpc-node-types.ts';
@@ -25,11 +27,12 @@ import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
 
 /*
  * A wallet in memory, with the product's own steps. A share is the text `NODE RUN`, and a threshold of shares can sign if
- * they are of one run. Every other text is garbage.
+ * they are of one run. Every other text is garbage. `wallet` is the operator's quorate.yaml, and each disk has its node's.
  */
 
 const PUBLIC_KEY = 'aa';
-const HASH = '0'.repeat(64);
+export const TIME = '2027-01-12T09:00:00.000Z';
+export const HASH = '0'.repeat(64);
 
 export interface Setup {
   readonly nodes: readonly string[];
@@ -41,11 +44,17 @@ export interface Setup {
   readonly hasBackups: boolean;
 }
 
-interface ModelBackup {
+export interface ModelBackup {
   readonly node: string;
   readonly epoch: number;
   readonly manifest: BackupManifest;
   readonly salted: Uint8Array;
+}
+
+interface Signers {
+  readonly share: LoadedKeyShare;
+  readonly run: string;
+  readonly names: readonly string[];
 }
 
 /** Runs a command that may be refused or killed. @returns its error code, or `killed`; undefined when it succeeds. */
@@ -69,11 +78,16 @@ export class Platform {
   /** The ground truth: the share that each node staged for an epoch, and the epochs that each node has switched to. */
   readonly staged = new Map<string, string>();
   readonly committed = new Set<string>();
-  /** The violations of the rule for destroying an epoch. */
+  /** The nodes on which a person decided to retire the wallet, by epoch. */
+  readonly decisions = new Map<number, Set<string>>();
+  /** The nodes that will never run a command again. A stolen one keeps its store, which the operator still reads. */
+  readonly gone = new Map<string, 'dead' | 'stolen'>();
   readonly violations: string[] = [];
   retirements = 0;
   readonly setup: Setup;
-  #runs = 0;
+  /** The threshold of each run's shares. */
+  readonly #runs = new Map<string, number>();
+  readonly #indexes: string[] = [];
 
   constructor(setup: Setup) {
     this.setup = setup;
@@ -84,15 +98,33 @@ export class Platform {
       backups: new Map(setup.hasBackups ? setup.nodes.map((name) => [name, HASH]) : []),
       ...(setup.hasVerifier && { verifier: { program: '/verifier', readsShare: true } }),
     };
-    for (const name of setup.nodes) {
-      this.disks.set(name, {
-        wallet: this.wallet,
-        state: { committed: 0 },
-        envelopes: [],
-        statements: [],
-        keys: new Map(),
-      });
-    }
+    for (const name of setup.nodes) this.addDisk(name);
+  }
+
+  /** The nodes that run commands. */
+  get nodes(): string[] {
+    return [...this.disks.keys()].filter((name) => !this.gone.has(name));
+  }
+
+  /** The nodes that run commands and belong to an epoch; by default, to the next one. */
+  listMembers(epoch = Infinity): string[] {
+    return getNodeSet(this.wallet, epoch).nodes.filter((name) => this.nodes.includes(name));
+  }
+
+  addDisk(name: string): void {
+    this.#indexes.push(name);
+    this.disks.set(name, {
+      wallet: this.wallet,
+      state: { committed: 0 },
+      envelopes: [],
+      statements: [],
+      keys: new Map(),
+    });
+  }
+
+  /** Copies the operator's quorate.yaml to nodes. */
+  distribute(names: readonly string[] = this.nodes): void {
+    for (const name of names) this.disk(name).wallet = this.wallet;
   }
 
   disk(name: string): Disk {
@@ -113,8 +145,8 @@ export class Platform {
           return base.keys.destroy(epoch);
         },
       },
-      ...(this.setup.hasVerifier && { verify: verifyShare }),
-      ...(this.setup.hasBackups && { backUp: (epoch: ShareEpochState) => this.#backUp(node, epoch) }),
+      ...(this.setup.hasVerifier && { verify: this.#verifyShare }),
+      ...(this.setup.hasBackups && { backUp: (epoch: ShareEpochState) => this.#backUp(disk.wallet, node, epoch) }),
     };
     return node;
   }
@@ -132,7 +164,7 @@ export class Platform {
     for (const [name, { state }] of this.disks) this.committed.add(`${name} ${state?.committed ?? 0}`);
   }
 
-  relay(targets: readonly string[] = this.setup.nodes): void {
+  relay(targets: readonly string[] = this.nodes): void {
     const known = mergeShareStatusStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
     for (const name of targets) {
       const disk = this.disk(name);
@@ -141,15 +173,17 @@ export class Platform {
     }
   }
 
-  newRun(): string {
-    return `run-${(this.#runs += 1)}`;
+  newRun(wallet = this.wallet): string {
+    const run = `run-${this.#runs.size + 1}`;
+    this.#runs.set(run, getLatestNodeSet(wallet).threshold);
+    return run;
   }
 
   put(name: string, run: string, { garbage = false, epoch = undefined as number | undefined } = {}): Promise<unknown> {
-    return stageShare(this.wallet, this.node(name), {
+    return stageShare(this.disk(name).wallet, this.node(name), {
       share: new TextEncoder().encode(garbage ? 'error: the peer did not answer' : `${name} ${run}`),
       scheme: 'model',
-      index: this.setup.nodes.indexOf(name),
+      index: this.#indexes.indexOf(name),
       commitment: [PUBLIC_KEY],
       run: this.setup.hasRunIds ? run : undefined,
       epoch,
@@ -160,7 +194,11 @@ export class Platform {
   async refresh(name: string): Promise<boolean> {
     const before = this.disk(name).statements;
     await attempt(async () => {
-      for (let steps = 0; (await runNextRefreshStep(this.wallet, this.node(name))).did !== 'nothing'; steps += 1) {
+      for (
+        let steps = 0;
+        (await runNextRefreshStep(this.disk(name).wallet, this.node(name))).did !== 'nothing';
+        steps += 1
+      ) {
         this.observe();
         if (steps > 50) throw new Error(`${name} never comes to rest`);
       }
@@ -173,42 +211,40 @@ export class Platform {
   async settle(): Promise<void> {
     for (let isMoving = true; isMoving;) {
       isMoving = false;
-      for (const name of this.setup.nodes) {
+      for (const name of this.nodes) {
         this.relay([name]);
         if (await this.refresh(name)) isMoving = true;
       }
     }
   }
 
-  /** Boots the nodes. @returns the nodes that start with a good share, by its epoch and run. */
-  async boot(names: readonly string[], { dryRun = false } = {}): Promise<{ share: LoadedKeyShare; names: string[] }[]> {
-    const groups = new Map<string, { share: LoadedKeyShare; names: string[] }>();
-    for (const name of names) {
+  /** Boots the nodes. @returns the groups of nodes that can sign together with the first share of their hand-over. */
+  async boot({ dryRun = false } = {}): Promise<Signers[]> {
+    const groups = new Map<string, Signers>();
+    for (const name of this.nodes) {
       await attempt(async () => {
         const disk = dryRun ? copyOf(this.disk(name)) : this.disk(name);
-        const [share] = (await loadSharesAtNodeBoot(this.wallet, this.node(name, disk))).shares;
-        const [owner, run] = new TextDecoder().decode(share.share).split(' ');
+        const [share] = (await loadSharesAtNodeBoot(disk.wallet, this.node(name, disk))).shares;
+        const [owner, run = ''] = new TextDecoder().decode(share.share).split(' ');
         if (owner !== name) return;
-        const key = `${share.epoch} ${run ?? ''}`;
-        groups.set(key, { share, names: [...(groups.get(key)?.names ?? []), name] });
+        const key = `${share.epoch} ${run}`;
+        groups.set(key, { share, run, names: [...(groups.get(key)?.names ?? []), name] });
       });
     }
     this.observe();
-    return [...groups.values()];
+    return [...groups.values()].filter(({ run, names }) => names.length >= (this.#runs.get(run) ?? Infinity));
   }
 
-  async canSign(): Promise<boolean> {
-    return (await this.boot(this.setup.nodes, { dryRun: true })).some(
-      ({ names }) => names.length >= this.setup.threshold,
-    );
+  async canSign(epoch?: number): Promise<boolean> {
+    return (await this.boot({ dryRun: true })).some(({ share }) => share.epoch === (epoch ?? share.epoch));
   }
 
   /** Restarts the nodes. Those that can sign the challenge together confirm with that signature. */
   async testSign(): Promise<void> {
-    for (const { share, names } of await this.boot(this.setup.nodes)) {
+    for (const { share, names } of await this.boot()) {
       const signature = signChallenge(share.challenge, PUBLIC_KEY);
-      for (const name of names.length >= this.setup.threshold ? names : []) {
-        await attempt(() => confirmNewSharesWork(this.wallet, this.node(name), { signature }));
+      for (const name of names) {
+        await attempt(() => confirmNewSharesWork(this.disk(name).wallet, this.node(name), { signature }));
       }
     }
   }
@@ -218,13 +254,13 @@ export class Platform {
   }
 
   restore({ node, manifest, salted }: ModelBackup, { goBack = false } = {}): Promise<unknown> {
-    return (goBack ? stageShareFromBackup : restoreShare)(this.wallet, this.node(node), manifest, salted);
+    return (goBack ? stageShareFromBackup : restoreShare)(this.disk(node).wallet, this.node(node), manifest, salted);
   }
 
   /** As the manual allows: the backups before an epoch go once all nodes have retired its predecessor. */
   deleteOldBackups(): void {
     const { epochs } = this.view();
-    const retired = [...epochs.values()].filter((one) => one.retired.size === this.setup.nodes.length);
+    const retired = [...epochs.values()].filter((one) => one.retired.size === one.members.length);
     const last = Math.max(0, ...retired.map(({ epoch }) => epoch));
     this.backups = this.backups.filter(({ epoch }) => epoch > last);
   }
@@ -242,16 +278,28 @@ export class Platform {
     const nodes = new Map(this.wallet.nodes).set(name, newKey());
     this.wallet = { ...this.wallet, nodes, formerKeys: [...(this.wallet.formerKeys ?? []), former] };
     Object.assign(this.disk(name), { state: { committed: 0 }, record: [], keys: new Map() });
-    for (const disk of this.disks.values()) disk.wallet = this.wallet;
+    this.distribute();
   }
 
   /** Whether a threshold of the shares of a committed epoch are of one run. */
-  isGood(epoch: number): boolean {
-    const runs = this.setup.nodes.flatMap((name) => {
+  #isGood(epoch: number, members: readonly string[]): boolean {
+    const runs = members.flatMap((name) => {
       const [owner, run = ''] = this.staged.get(`${name} ${epoch}`)?.split(' ') ?? [];
       return owner === name ? [run] : [];
     });
-    return runs.some((run) => runs.filter((other) => other === run).length >= this.setup.threshold);
+    return runs.some((run) => runs.filter((other) => other === run).length >= (this.#runs.get(run) ?? Infinity));
+  }
+
+  noteDecision(name: string, epoch: number): void {
+    this.decisions.set(epoch, (this.decisions.get(epoch) ?? new Set<string>()).add(name));
+  }
+
+  /** @returns the nodes that decided to retire the wallet, if a threshold of them did so for one epoch. */
+  findRetiringNodes(): ReadonlySet<string> | undefined {
+    const wallets = [this.wallet, ...[...this.disks.values()].map(({ wallet }) => wallet)];
+    const isEnough = (epoch: number, { size }: ReadonlySet<string>): boolean =>
+      wallets.some((wallet) => size >= getNodeSet(wallet, epoch).threshold);
+    return [...this.decisions].findLast(([epoch, names]) => isEnough(epoch, names))?.[1];
   }
 
   /** Notes the shares in the stores, whose model ciphertext is the salt and the plaintext. */
@@ -267,46 +315,61 @@ export class Platform {
   #checkRetirement(name: string, epoch: number): void {
     this.noteShares();
     this.retirements += 1;
-    const { state, keys, statements } = this.disk(name);
+    if (this.findRetiringNodes()?.has(name) === true) return;
+    const { state, keys, wallet } = this.disk(name);
     const next = state?.committed ?? 0;
-    // A documented limit: with its disk and its store both rolled back, a node cannot know that it committed the epoch.
-    // Such a history must still end with a wallet that can sign.
-    if (next < epoch && computeWalletState(this.wallet, statements).epochs.get(epoch)?.votes.has(name) !== true) return;
+    const members = getNodeSet(wallet, next).nodes;
     const isBackedUp =
       !this.setup.hasBackups ||
-      this.setup.nodes.every((one) => this.backups.some((backup) => backup.node === one && backup.epoch >= next));
-    if (next <= epoch || !keys.has(next) || !this.isGood(next) || !isBackedUp) {
+      members.every(
+        (one) =>
+          this.gone.get(one) === 'stolen' || this.backups.some((backup) => backup.node === one && backup.epoch >= next),
+      );
+    const hasSuccessor = keys.has(next) || !members.includes(name);
+    if (next <= epoch || !hasSuccessor || !this.#isGood(next, members) || !isBackedUp) {
       this.violations.push(`${name} destroyed epoch ${epoch} for epoch ${next}`);
     }
   }
 
-  async #backUp(
-    node: MpcNode,
-    { epoch, commit = '', record }: ShareEpochState,
-  ): ReturnType<NonNullable<MpcNode['backUp']>> {
-    if (this.findBackup(node.name, epoch) === undefined) {
-      const backup = await withDecryptedShare(this.wallet, node, epoch, ({ header, salted }) => ({
-        manifest: { header, statements: [...record] } as BackupManifest,
-        salted: Uint8Array.from(salted),
-      }));
+  async #backUp(wallet: Wallet, node: MpcNode, epoch: ShareEpochState): Promise<BackupReport> {
+    if (this.findBackup(node.name, epoch.epoch) === undefined) {
+      const backup = await createModelBackup(wallet, node, epoch);
       if (this.kill()) throw new Crash();
-      this.backups.push({ node: node.name, epoch, ...backup });
+      this.backups.push(backup);
     }
-    const copies = [{ offDisk: true }];
-    return {
-      wallet: this.wallet.name,
-      epoch,
-      commit: sha256OfText(commit),
-      time: '2027-01-12T09:00:00.000Z',
-      manifest: HASH,
-      custodians: HASH,
-      copies,
-      drills: [],
-    };
+    return createBackupReport(wallet, epoch);
   }
+
+  readonly #verifyShare: NonNullable<MpcNode['verify']> = ([header], { node, share }) =>
+    new TextDecoder().decode(share) === `${node} ${header?.run ?? ''}` &&
+    this.#runs.get(header?.run ?? '') === header?.threshold
+      ? Promise.resolve()
+      : Promise.reject(new QuorateError('commitment-mismatch', 'not a share of this run'));
 }
 
-const verifyShare: NonNullable<MpcNode['verify']> = ([header], { node, share }) =>
-  new TextDecoder().decode(share) === `${node} ${header?.run ?? ''}`
-    ? Promise.resolve()
-    : Promise.reject(new QuorateError('commitment-mismatch', 'not a share of this run'));
+export function createModelBackup(
+  wallet: Wallet,
+  node: MpcNode,
+  { epoch, record }: ShareEpochState,
+): Promise<ModelBackup> {
+  return withDecryptedShare(wallet, node, epoch, ({ header, salted }) => ({
+    node: node.name,
+    epoch,
+    manifest: {
+      format: 'quorate-backup/1',
+      created: TIME,
+      header,
+      shares: HASH,
+      threshold: 2,
+      custodians: ['ann', 'bob'].map((name) => ({ name, pgp: 'A'.repeat(40), encrypted: HASH, piece: HASH })),
+      madeFor: HASH,
+      statements: [...record],
+    },
+    salted: Uint8Array.from(salted),
+  }));
+}
+
+export function createBackupReport(wallet: Wallet, { epoch, commit = '' }: ShareEpochState): BackupReport {
+  const report = { wallet: wallet.name, epoch, commit: sha256OfText(commit), time: TIME };
+  return { ...report, manifest: HASH, custodians: HASH, copies: [{ offDisk: true }], drills: [] };
+}
