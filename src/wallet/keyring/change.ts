@@ -3,7 +3,11 @@ import { QuorateError } from '../../core/errors.ts';
 import { type KeyringVersion, MAX_KEYRING_VERSIONS } from '../shares/envelope.ts';
 import type { MpcNode } from '../shares/mpc-node-types.ts';
 import { readNodeWalletState, requireCommittedShareEpoch, shareRefreshConflictError } from '../shares/node-state.ts';
-import { computeTestSignatureChallenge, listNodesWithoutBackup } from '../shares/share-retirement-checks.ts';
+import {
+  computeTestSignatureChallenge,
+  isUnusedKeyring,
+  listNodesWithoutBackup,
+} from '../shares/share-retirement-checks.ts';
 import {
   hasRefreshFailed,
   type ShareEpochState,
@@ -11,7 +15,7 @@ import {
   type WalletState,
 } from '../shares/share-version-state.ts';
 import { lastFormerEpoch, stageShareUnderLock } from '../shares/stage-new-share.ts';
-import { listStoredShareVersions, withDecryptedShare } from '../shares/stored-share.ts';
+import { findShareLossError, listStoredShareVersions, withDecryptedShare } from '../shares/stored-share.ts';
 import { decodeKeyringKeys, encodeKeyringKeys, GENERATED_KEY_BYTES, KEYRING_SCHEME, type KeyringKey } from './keys.ts';
 import { assertVersionsUnused, type UsageReport } from './usage-report.ts';
 
@@ -105,7 +109,7 @@ function stageChange(
 ): Promise<number | undefined> {
   return node.state.exclusively(async () => {
     const { state, view } = await readNodeWalletState(wallet, node);
-    const current = mustExist || view.committed > 0 ? requireCommittedShareEpoch(wallet, view) : undefined;
+    const current = await findEpochToChange(wallet, node, view, mustExist);
     assertSettled(wallet, node, view, current);
     const used = [
       state.decided?.epoch ?? 0,
@@ -118,7 +122,7 @@ function stageChange(
       const changed = change(contents, epoch, current);
       if (changed === undefined) return undefined;
       // A change that cannot be backed up must not wait in the store, to be committed by a later command.
-      await node.checkBackup?.(view.committed);
+      await node.checkBackup?.(current?.epoch ?? 0);
       const share = encodeKeyringKeys(changed.keys.map(({ key }) => key));
       try {
         const fields = { scheme: KEYRING_SCHEME, index: 0, commitment: [], versions: [...changed.versions] };
@@ -131,6 +135,24 @@ function stageChange(
     return withDecryptedShare(wallet, node, current, ({ header, share }) =>
       stage({ versions: header.versions ?? [], keys: decodeKeyringKeys(header, share) }),
     );
+  });
+}
+
+/** @returns undefined for a new keyring, and for one whose first key was lost before its backup. */
+async function findEpochToChange(
+  wallet: Wallet,
+  node: MpcNode,
+  walletState: WalletState,
+  mustExist: boolean,
+): Promise<ShareEpochState | undefined> {
+  if (!mustExist && walletState.committed === 0) return undefined;
+  const current = requireCommittedShareEpoch(wallet, walletState);
+  const lossError = await findShareLossError(wallet, node, current);
+  if (lossError === undefined) return current;
+  if (!isUnusedKeyring(current)) throw lossError;
+  if (!mustExist) return undefined;
+  throw new QuorateError(lossError.code, lossError.message, {
+    hint: `If this keyring has a backup, restore it with quorate shares restore. Otherwise its key was never used, so start again: quorate keyring create ${wallet.name}`,
   });
 }
 

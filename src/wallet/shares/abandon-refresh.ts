@@ -123,7 +123,8 @@ export async function discardFailedShareRefreshes(
     if (epoch === walletState.committed || epoch <= previous) continue;
     const epochState = walletState.epochs.get(epoch);
     if (epoch < walletState.committed) {
-      await destroyShareVersion(node, epoch);
+      // An epoch whose last signature came late can be committed, and may have replaced `previous`.
+      if (epochState?.commit === undefined) await destroyShareVersion(node, epoch);
       continue;
     }
     if (epochState?.votes.has(node.name) === true || epoch === signed) continue;

@@ -35,7 +35,7 @@ import {
 import type { MpcNode } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
 import { isSamePublicKey } from './wallet-public-key-check.ts';
-import { getLatestNodeSet } from './node-sets.ts';
+import { getLatestNodeSet, getNodeSet } from './node-sets.ts';
 
 /** An operator's input: a test signature in hexadecimal, or the decision to confirm without one. */
 export type EvidenceThatNewSharesWork =
@@ -207,8 +207,11 @@ export async function retireOldShares(
   if (!isMember && getLatestNodeSet(wallet).nodes.includes(node.name)) return undefined;
   if (listUnconfirmedNodes(walletState, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0)
     return undefined;
-  // A restored disk or store can have brought back an epoch that was retired.
-  const olderEpochs = (await listStoredShareVersions(node)).filter((epoch) => epoch < current.epoch);
+  // A restored disk or store can have brought back an epoch that was retired. A leaving node can have staged an epoch
+  // of the new nodes while it had the old quorate.yaml.
+  const olderEpochs = (await listStoredShareVersions(node)).filter(
+    (epoch) => epoch < current.epoch || !getNodeSet(wallet, epoch).nodes.includes(node.name),
+  );
   if (olderEpochs.length === 0 && !listNodesKeepingPreviousShare(wallet, walletState, current).includes(node.name))
     return undefined;
   if (isMember) {

@@ -7,7 +7,7 @@ import {
   publishNewSharesConfirmation,
   listUnconfirmedNodes,
 } from './share-retirement-checks.ts';
-import type { ShareHeader } from './envelope.ts';
+import { sha256OfText, type ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
   type ShareEpochState,
@@ -156,13 +156,16 @@ async function saveBootState(node: MpcNode, current: ShareEpochState, awaitsSign
 }
 
 function loadShare(wallet: Wallet, node: MpcNode, epochState: ShareEpochState): Promise<LoadedKeyShare> {
+  const isBackedUp = epochState.backups.has(node.name);
+  const challenge = computeTestSignatureChallenge(epochState);
   return withDecryptedShare(wallet, node, epochState, async ({ header, share }) => ({
     epoch: epochState.epoch,
     header,
     commitment: await verifyShareCommitment(header, share),
     indexes: Object.fromEntries([...epochState.staged].map(([name, staged]) => [name, staged.header.index])),
-    challenge: computeTestSignatureChallenge(epochState),
-    isBackedUp: epochState.backups.has(node.name),
+    // Before the backup, a program seals with an older version, so its usage report must not allow a destruction.
+    challenge: wallet.kind === 'keyring' && !isBackedUp ? sha256OfText(`quorate-withheld/1\n${challenge}`) : challenge,
+    isBackedUp,
     share: Uint8Array.from(share),
   }));
 }

@@ -51,7 +51,7 @@ export function getWalletStateForNode(wallet: Wallet, state: MpcNodeLocalState, 
   assertNodesMatchStoredShares(wallet, walletState);
   if (wallet.kind === 'keyring' && walletState.rejected === 0) {
     throw new QuorateError('epoch-stale', message, {
-      hint: `The KV store was rolled back; find out who did it. Then restore the keyring's backup of epoch ${state.committed}: quorate shares restore ${wallet.name} --node NODE --backup DIR`,
+      hint: `The KV store was rolled back; find out who did it. Then restore the keyring's backup of epoch ${state.committed}: quorate shares restore ${wallet.name} --node NODE --backup DIR. If that epoch has no backup, run quorate shares refresh ${wallet.name} --node NODE --republish, and restore the latest backup with --go-back.`,
     });
   }
   if (walletState.rejected > 0) {

@@ -4,6 +4,7 @@ import { publishBackupReport } from './backup-reports.ts';
 import {
   canConfirmRefreshAutomatically,
   isRevertInProgress,
+  isUnusedKeyring,
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
@@ -126,7 +127,7 @@ async function switchToCommittedEpoch(
   }
   const lossError = await findShareLossError(wallet, node, current);
   const isAcknowledged = current.acknowledged.has(node.name);
-  if (lossError !== undefined && !isAcknowledged && state.committed < epoch) {
+  if (lossError !== undefined && !isAcknowledged && state.committed < epoch && !isUnusedKeyring(current)) {
     // Stay at the previous epoch. The other nodes keep loading it until this node acknowledges.
     await reportShareLostOrRestored(wallet, node, current, false);
     throw lossError;
@@ -206,8 +207,8 @@ async function signCommit(
   await assertSameWalletKey(wallet, walletState, header);
   await verifyStoredShare(wallet, node, next);
   assertRecordFitsFiles(wallet, next);
-  // A revert is exempt, so that a broken backup cannot keep the nodes at shares that do not work.
-  if (header.from === undefined) await node.checkBackup?.(state.committed);
+  // A wallet's revert is exempt, so that a broken backup cannot keep the nodes at shares that do not work.
+  if (header.from === undefined || wallet.kind === 'keyring') await node.checkBackup?.(state.committed);
   await node.state.write({ ...state, decided: { epoch, decision } });
   await publishShareStatusStatement(node, 'commit', text);
 }

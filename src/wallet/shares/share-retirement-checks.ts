@@ -60,10 +60,15 @@ export function listNodesKeepingPreviousShare(
 /** Returns the nodes whose confirmation is missing. A node that has retired the previous epoch needs none. */
 export function listUnconfirmedNodes(
   { epochs }: WalletState,
-  { members, previous, confirmed }: ShareEpochState,
+  { epoch, members, previous, confirmed }: ShareEpochState,
 ): string[] {
   if (previous === 0) return [];
-  return members.filter((node) => !confirmed.has(node) && epochs.get(previous)?.retired.has(node) !== true);
+  // If a late signature committed another successor, the node may have retired the previous epoch for that one.
+  const hasRival = [...epochs.values()].some(
+    (one) => one.commit !== undefined && one.epoch > previous && one.epoch < epoch,
+  );
+  const retired = hasRival ? undefined : epochs.get(previous)?.retired;
+  return members.filter((node) => !confirmed.has(node) && retired?.has(node) !== true);
 }
 
 /** Reports whether a node has staged an earlier epoch's share again. The other nodes then need their earlier shares. */
@@ -74,6 +79,12 @@ export function isRevertInProgress({ epochs, committed }: WalletState): boolean 
       !hasRefreshFailed(one) &&
       [...one.staged.values()].some(({ header }) => header.from !== undefined && header.previous === committed),
   );
+}
+
+/** Reports whether all keys of a keyring were added by this epoch and await its backup, so that none has been used. */
+export function isUnusedKeyring({ epoch, staged, backups }: ShareEpochState): boolean {
+  const [own] = staged.values();
+  return backups.size === 0 && own?.header.versions?.every(({ version }) => version === epoch) === true;
 }
 
 /** Reports whether the nodes can confirm the epoch without an operator. */

@@ -228,6 +228,8 @@ export interface ShareEpochState {
   readonly threshold: number;
   /** Whether a resharing has since given new epochs to another set of nodes. */
   readonly hasFormerMembers: boolean;
+  /** Whether a member has signed a record that lists other nodes, because it had another quorate.yaml. */
+  readonly hasVoteForOtherNodes: boolean;
   readonly staged: ReadonlyMap<string, { readonly header: ShareHeader; readonly envelope: string }>;
   /** The commit records that each node signed, as texts. An honest node signs one. */
   readonly votes: ReadonlyMap<string, ReadonlySet<string>>;
@@ -377,10 +379,14 @@ export function isShareLost({ readable }: ShareEpochState, node: string): boolea
 
 /**
  * Reports whether an uncommitted epoch has failed: a node abandoned it or signed contradictory statements, or a
- * resharing has replaced its nodes, one of which may never answer again.
+ * resharing has replaced its nodes, one of which may never answer again. A node signs one record per epoch, so a record
+ * for other nodes fails the epoch too.
  */
-export function hasRefreshFailed({ commit, abandoned, contradicted, hasFormerMembers }: ShareEpochState): boolean {
-  return commit === undefined && (abandoned.size > 0 || contradicted.size > 0 || hasFormerMembers);
+export function hasRefreshFailed(epoch: ShareEpochState): boolean {
+  const { commit, abandoned, contradicted, hasFormerMembers, hasVoteForOtherNodes } = epoch;
+  return (
+    commit === undefined && (abandoned.size > 0 || contradicted.size > 0 || hasFormerMembers || hasVoteForOtherNodes)
+  );
 }
 
 /** Serialises the header fields that all shares of one epoch have in common, for comparison. */
@@ -485,6 +491,8 @@ interface Draft extends ShareEpochState {
   readonly stagings: Map<string, Map<string, Staged>>;
   commit?: string;
   previous: number;
+  threshold: number;
+  hasVoteForOtherNodes: boolean;
 }
 
 function newDraft(wallet: Wallet, epoch: number): Draft {
@@ -494,6 +502,7 @@ function newDraft(wallet: Wallet, epoch: number): Draft {
     members: nodes,
     threshold,
     hasFormerMembers: epoch < getLatestNodeSet(wallet).firstEpoch,
+    hasVoteForOtherNodes: false,
     closed: new Map(),
     previous: 0,
     staged: new Map(),
@@ -622,15 +631,17 @@ function applyStatement(statement: PublishedShareStatusStatement, draft: Draft):
 function finaliseEpoch(wallet: Wallet, draft: Draft): void {
   const nodes = draft.members;
   const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
-  const unanimousVotes = [...votes.values()].filter((one) => {
-    if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
-    // A record that lists other nodes belongs to another wallet with the same name.
-    return (
+  const votesForMembers = [...votes.values()].filter(
+    (one) =>
       parseSignedNodeStatement(NEW_SHARES_COMMIT_STATEMENT_FORMAT, one)
         .staged.map(({ node }) => node)
-        .join() === nodes.join()
-    );
-  });
+        .join() === nodes.join(),
+  );
+  // Without a resharing, a record that lists other nodes belongs to another wallet with the same name.
+  draft.hasVoteForOtherNodes = wallet.nodeSets !== undefined && votesForMembers.length < votes.size;
+  const unanimousVotes = votesForMembers.filter(({ text }) =>
+    nodes.every((node) => draft.votes.get(node)?.has(text) === true),
+  );
   if (unanimousVotes.length > 1) {
     throw epochConflictError(
       wallet,
@@ -653,6 +664,10 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     const staged = candidates.find(({ envelope }) => envelope === committedEnvelopes.get(node)) ?? candidates[0];
     if (staged !== undefined) draft.staged.set(node, staged);
   }
+  // Nodes with the old quorate.yaml may have committed shares of the old threshold under the new set's number.
+  const [threshold, ...others] = new Set(nodes.map((node) => draft.staged.get(node)?.header.threshold));
+  if (wallet.nodeSets !== undefined && vote !== undefined && others.length === 0)
+    draft.threshold = threshold ?? draft.threshold;
   for (const node of nodes) {
     const hasSignedSeveral = [draft.stagings, draft.votes].some((signed) => (signed.get(node)?.size ?? 0) > 1);
     if (hasSignedSeveral || (draft.abandoned.has(node) && draft.votes.has(node))) draft.contradicted.add(node);

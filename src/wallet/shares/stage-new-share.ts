@@ -1,6 +1,6 @@
 import { timingSafeEqual } from 'node:crypto';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import {
   abandonShareRefresh,
   findSignedButUncommittedShareEpoch,
@@ -50,6 +50,8 @@ export interface NewKeyShare extends Pick<ShareHeader, 'scheme' | 'index' | 'ver
   readonly epoch?: number | undefined;
   readonly run?: string | undefined;
   readonly from?: number | undefined;
+  /** The epoch of a keyring that is staged again. Unlike `from`, it can itself be the result of going back. */
+  readonly keyringEpoch?: number;
   /** Default: the committed epoch's. */
   readonly chainCode?: string | undefined;
 }
@@ -158,7 +160,7 @@ export function buildShareForRollback({ header, share }: Pick<DecryptedNodeShare
     commitment,
     run,
     chainCode,
-    ...omitUndefined({ versions }),
+    ...(versions !== undefined && { versions, keyringEpoch: header.epoch }),
     from: header.from ?? header.epoch,
   };
 }
@@ -171,6 +173,7 @@ export async function stageShareUnderLock(wallet: Wallet, node: MpcNode, newShar
   assertCanHoldNewEpoch(wallet, node, view);
   const { run, from, versions } = newShare;
   if (from !== undefined) assertCanRevertTo(wallet, from);
+  if (newShare.keyringEpoch !== undefined) await assertIsLatestKeyringBackup(wallet, node, newShare.keyringEpoch);
   const chainCode = newShare.chainCode ?? (from === undefined ? findCommittedChainCode(view, node.name) : undefined);
   const buildHeader = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
     wallet: wallet.name,
@@ -250,6 +253,20 @@ function assertCanRevertTo(wallet: Wallet, epoch: number): void {
       hint: `First have an operator go back to these nodes, and distribute quorate.yaml: quorate shares reshare ${wallet.name} --nodes ${earlier.nodes.join()} --threshold ${earlier.threshold}`,
     },
   );
+}
+
+/** Any version in a later backup may have sealed records, and going back would drop it. */
+async function assertIsLatestKeyringBackup(wallet: Wallet, node: MpcNode, epoch: number): Promise<void> {
+  await node.checkBackup?.(epoch).catch((error: unknown) => {
+    if (!isQuorateError(error, 'epoch-stale')) throw error;
+    throw new QuorateError(
+      'key-in-use',
+      `the keyring ${wallet.name} has a backup after epoch ${epoch}, whose newer keys going back would drop`,
+      {
+        hint: "Use the latest backup. If it cannot be decrypted, move it out of the node's backup folders, and keep it: the records of its newer keys will not open.",
+      },
+    );
+  });
 }
 
 function isForOtherNodes(wallet: Wallet, { members, threshold }: ShareEpochState): boolean {

@@ -238,7 +238,7 @@ class History {
         !nodes.includes(node) || platform.listMembers(firstEpoch).length > threshold,
     );
     if (!hasSpares) return;
-    await this.#prepareLoss(node);
+    if (!(await this.#prepareLoss(node))) return;
     const fate = this.#thief === undefined && this.#random.chance(0.7) ? 'stolen' : 'dead';
     platform.gone.set(node, fate);
     if (fate === 'dead') platform.disks.delete(node);
@@ -285,8 +285,11 @@ class History {
     this.reached.add('decision to retire');
   }
 
-  /** A node can be hit again at any time. Before another one is, the operator has repaired the statements. */
-  async #prepareLoss(name: string): Promise<void> {
+  /**
+   * A node can be hit again at any time. Before another one is, the operator has repaired the statements.
+   * @returns false if that repair has removed the node.
+   */
+  async #prepareLoss(name: string): Promise<boolean> {
     this.#platform.kill = () => false;
     if ((this.#hit ?? name) !== name) {
       const repairs = await repairStores(this.#platform);
@@ -294,11 +297,12 @@ class History {
     }
     this.#hit = name;
     this.#losses += 1;
+    return this.#platform.nodes.includes(name);
   }
 
   async #lose(name: string, { disk, store }: { disk?: 'new' | 'past'; store?: 'new' | 'past' }): Promise<void> {
     const platform = this.#platform;
-    await this.#prepareLoss(name);
+    if (!(await this.#prepareLoss(name))) return;
     const past = this.#past.get(name) ?? [];
     const { envelopes, statements } =
       store === 'past' ? this.#random.pick(past).disk : { envelopes: [], statements: [] };

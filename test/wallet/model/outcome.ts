@@ -19,7 +19,6 @@ export type Recovery =
   | 'undo the edit'
   | 'reshare'
   | 'abandon'
-  | 'empty the store'
   | 'retired'
   | 'lost';
 

@@ -159,9 +159,11 @@ export class Platform {
     );
   }
 
-  /** Notes the epoch of each node, before a loss can hide it. */
+  /** Notes the epoch of each node, before a loss can hide it. A joining or leaving node has no share of that epoch. */
   observe(): void {
-    for (const [name, { state }] of this.disks) this.committed.add(`${name} ${state?.committed ?? 0}`);
+    for (const [name, { state, record = [] }] of this.disks) {
+      if (record.some(({ node }) => node === name)) this.committed.add(`${name} ${state?.committed ?? 0}`);
+    }
   }
 
   relay(targets: readonly string[] = this.nodes): void {

@@ -8,7 +8,7 @@ import { lastFormerEpoch, prepareShareRevert } from '../../../src/wallet/shares/
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
 import type { Recovery } from './outcome.ts';
 import { attempt, type Platform } from './platform.ts';
-import { reshare } from './resharing.ts';
+import { reshare, undoResharing } from './resharing.ts';
 
 /*
  * The recovery that the manual and the hints prescribe. It uses only what an operator can see and do: the statements,
@@ -45,9 +45,7 @@ export async function repairStores(platform: Platform): Promise<Recovery[]> {
     for (const name of ahead) await attempt(() => republishShareCommitRecord(platform.wallet, platform.node(name)));
     if (listAhead().length === 0) return [...used, 'republish'];
     // The nodes refreshed with their old quorate.yaml, under a number that the new one gives to other nodes.
-    const { nodeSets = [] } = platform.wallet;
-    if (nodeSets.length < 2) throw new Error(`${ahead.join()} cannot republish the commit record`);
-    platform.wallet = { ...platform.wallet, nodeSets: nodeSets.slice(0, -1) };
+    if (!undoResharing(platform)) throw new Error(`${ahead.join()} cannot republish the commit record`);
     used.push('undo the edit');
   }
   return used;

@@ -49,6 +49,20 @@ export function finishResharing(platform: Platform): Promise<string | undefined>
   });
 }
 
+/** Takes the last set and its joining nodes out of quorate.yaml again. @returns false if there is none. */
+export function undoResharing(platform: Platform): boolean {
+  const nodeSets = platform.wallet.nodeSets?.slice(0, -1) ?? [];
+  if (nodeSets.length === 0) return false;
+  const isKept = (name: string): boolean => nodeSets.some(({ nodes }) => nodes.includes(name));
+  platform.wallet = {
+    ...platform.wallet,
+    nodeSets,
+    nodes: new Map([...platform.wallet.nodes].filter(([name]) => isKept(name))),
+  };
+  for (const name of platform.nodes) if (!isKept(name)) platform.disks.delete(name);
+  return true;
+}
+
 function listLost({ gone, wallet }: Platform): string[] {
   return [...gone.keys()].filter((name) => wallet.nodes.has(name));
 }
