@@ -100,11 +100,11 @@ class History {
       [3 * change, 'reshare', (node) => this.#reshare(node)],
       [change, 'reshare back', () => this.#reshareBack()],
       [change, 'replace', (node) => this.#replace(node)],
-      [2 * change, 'distribute', () => platform.distribute()],
+      [2 * change, 'distribute', platform.distribute.bind(platform, undefined)],
 
       [change, 'finish', () => this.#finish()],
       [0.7 * change, 'decide to retire', (node) => this.#decide(node)],
-      [careless === true ? 5 : 0, 'confirm blindly', () => this.#confirmBlindly()],
+      [careless === true ? 5 : 0, 'confirm blindly', (node) => this.#confirmBlindly(node)],
     ];
     this.#events = this.#isResharing ? random.varyWeights(events) : events;
   }
@@ -188,8 +188,10 @@ class History {
     if (backup !== undefined) await attempt(() => platform.restore(backup));
   }
 
-  async #confirmBlindly(): Promise<void> {
+  async #confirmBlindly(initiator: string): Promise<void> {
     const platform = this.#platform;
+    await this.#put(initiator);
+    await platform.settle();
     for (const name of platform.nodes) {
       const decision = { type: 'decision', ...DECISION } as const;
       await attempt(() => confirmNewSharesWork(platform.disk(name).wallet, platform.node(name), decision));

@@ -57,7 +57,7 @@ class KeyringHistory {
     this.#machine = machine;
     this.#random = random;
     this.#isCareless = careless;
-    machine.onDestroy = (epoch) => this.#checkRetirement(epoch);
+    machine.onDestroy = this.#checkRetirement.bind(this);
     const loss = losses ? 1 : 0;
     this.#events = random.varyWeights([
       [0.5, 'create', () => this.#generate({ isFirst: true })],
@@ -73,33 +73,33 @@ class KeyringHistory {
         'restart, reseal and destroy',
         () =>
           this.#restart()
-            .then(() => this.#reseal())
+            .then(this.#reseal.bind(this))
             .then(() => this.#destroy()),
       ],
       [2, 'rotate with a late backup', () => this.#rotateWithLateBackup()],
       [2, 'refresh', () => machine.refresh()],
       [0.5, 'abandon', () => abandonRefreshOrLostShare(machine.wallet, machine.node, machine.view().committed + 1)],
       [5, 'restart', () => this.#restart()],
-      [5, 'seal', () => this.#seal(`customer-${this.#records.size}`)],
-      [3, 'reseal', () => this.#reseal()],
+      [5, 'seal', this.#addCustomer.bind(this)],
+      [3, 'reseal', this.#reseal.bind(this)],
       [1, 'backups fail', () => (machine.storage = 'failing')],
       [0.5, 'backups offline', () => (machine.storage = 'offline')],
       [3, 'backups work', () => (machine.storage = 'working')],
       [3 * loss, 'recover', () => this.#recover()],
       [0.5 * loss, 'go back', () => this.#goBack()],
-      [loss, 'store restored', () => this.#lose({ store: 'past' })],
-      [0.3 * loss, 'store lost', () => this.#lose({ store: 'new' })],
-      [0.6 * loss, 'disk lost', () => this.#lose({ disk: 'new' })],
-      [0.5 * loss, 'disk restored', () => this.#lose({ disk: 'past' })],
-      [0.6 * loss, 'both restored', () => this.#lose({ disk: 'past', store: 'past' })],
-      [0.3 * loss, 'region lost', () => this.#lose({ disk: 'new', store: 'new' })],
+      [loss, 'store restored', this.#lose.bind(this, { store: 'past' })],
+      [0.3 * loss, 'store lost', this.#lose.bind(this, { store: 'new' })],
+      [0.6 * loss, 'disk lost', this.#lose.bind(this, { disk: 'new' })],
+      [0.5 * loss, 'disk restored', this.#lose.bind(this, { disk: 'past' })],
+      [0.6 * loss, 'both restored', this.#lose.bind(this, { disk: 'past', store: 'past' })],
+      [0.3 * loss, 'region lost', this.#lose.bind(this, { disk: 'new', store: 'new' })],
     ]);
   }
 
   async play(): Promise<Outcome> {
     const machine = this.#machine;
     await this.#playEvent('create', () => this.#generate({ isFirst: true }));
-    await this.#playEvent('start', () => this.#restart().then(() => this.#seal('the first customer')));
+    await this.#playEvent('start', () => this.#restart().then(this.#addCustomer.bind(this)));
     for (let count = 0; count < EVENTS_PER_HISTORY; count += 1) {
       const [, name, play] = this.#random.pickEvent(this.#events);
       await this.#playEvent(name, play);
@@ -142,7 +142,7 @@ class KeyringHistory {
         this.#reached.add('record that needs an earlier backup');
       else this.#recoveries.add('lost');
     }
-    this.#seal('the last customer');
+    this.#addCustomer();
     return !this.#recoveries.has('lost') && keyring.current === keyring.epoch && machine.disk.keys.size === 1;
   }
 
@@ -233,6 +233,10 @@ class KeyringHistory {
       this.#violations.push(`version ${keyring.current} sealed with two keys`);
     this.#sealingKeys.set(keyring.current, key);
     this.#records.set(keyId, { sealed: keyring.seal(keyId, Buffer.from(keyId)), isUnwitnessed });
+  }
+
+  #addCustomer(): void {
+    this.#seal(`customer-${this.#records.size}`);
   }
 
   #reseal(): void {

@@ -70,8 +70,9 @@ describe('a resharing while a node has the old quorate.yaml', () => {
     await put([east, north, south], 'second');
     await settle();
     const wallet = pin(all, { ...FIRST, firstEpoch: 2, threshold: 3 });
-    const finish = (): void =>
+    const finish = (): void => {
       assertResharingComplete(wallet, { statements: east.disk.statements, storeErrors: new Map() }, []);
+    };
     expect(finish).toThrow('no epoch of 3 of east, north, south is committed');
     await put([east, north, south], 'third');
     await settle();
