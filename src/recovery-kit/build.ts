@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { renderSnapshotManifest } from '../ceremony/snapshot/manifest.ts';
-import { CONFIG_FILE, type Config } from '../config/config.ts';
-import { renderYaml } from '../core/documents/yaml.ts';
+import { CONFIG_FILE, configSchema, type Config } from '../config/config.ts';
+import { parseYamlDocument, renderYaml } from '../core/documents/yaml.ts';
 import { version } from '../core/package-info.ts';
 import { assertNoSecret } from './assert-no-secret.ts';
 import { listFacts } from './facts.ts';
@@ -64,6 +64,7 @@ export async function buildRecoveryKit(
     KIT_INDEX_FILE,
     renderKitIndex({ kit: 1, written: time, quorate: version, files: [...files.keys()], facts }),
   );
+  parseYamlDocument(files.get(CONFIG_FILE) ?? '', configSchema, { file: `the kit's ${CONFIG_FILE}` });
   const sources = installation.files.map(({ path, source }) => [path, source] as const);
   assertNoSecret(files, new Map([[CONFIG_FILE, config.file], ...sources]));
   return { time, files, unknown };

@@ -38,8 +38,14 @@ export type KitFiles = ReadonlyMap<string, string>;
 export const computeChecksum = (content: string | Uint8Array): string =>
   createHash('sha256').update(content).digest('hex');
 
-export const renderKitIndex = (index: KitIndex): string =>
-  renderYaml(index, { comment: `Describes this recovery kit for quorate. People start with ${RUNBOOK_FILE}.` });
+/** @throws QuorateError `document-invalid` if `readKitIndex` would take the index for damaged. */
+export function renderKitIndex(index: KitIndex): string {
+  const text = renderYaml(index, {
+    comment: `Describes this recovery kit for quorate. People start with ${RUNBOOK_FILE}.`,
+  });
+  parseYamlDocument(text, indexSchema, { file: `the new ${KIT_INDEX_FILE}` });
+  return text;
+}
 
 /** Renders the input of `sha256sum -c`. */
 export const renderChecksums = (files: KitFiles): string =>

@@ -1,4 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { QuorateError } from '../../core/errors.ts';
 
 /** Size limits: the line is pasted into a chat, and the decoded document is held in memory. */
 const MAX_LINE_CHARACTERS = 256 << 10;
@@ -7,9 +8,15 @@ const MAX_DECODED_BYTES = 1 << 20;
 /**
  * Encodes text as one line to paste or send as a file: `KIND:` and the deflated text in base64url, which chat programs
  * do not reformat.
+ * @throws QuorateError `document-invalid` if the receiver would refuse the line for its size.
  */
 export function encodePasteableMessage(kind: string, text: string): string {
-  return `${kind}:${deflateRawSync(Buffer.from(text)).toString('base64url')}`;
+  const line = `${kind}:${deflateRawSync(Buffer.from(text)).toString('base64url')}`;
+  // A file adds a line ending.
+  if (line.length + 2 <= MAX_LINE_CHARACTERS && Buffer.byteLength(text) <= MAX_DECODED_BYTES) return line;
+  throw new QuorateError('document-invalid', `the ${kind} message is too large to send`, {
+    hint: 'Use a shorter script, or fewer remote custodians.',
+  });
 }
 
 /** Decodes such a line, ignoring whitespace added by pasting. Returns undefined if the line is not valid. */

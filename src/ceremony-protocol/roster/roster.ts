@@ -5,6 +5,9 @@ import { readTextFile } from '../../core/files/files.ts';
 import { matchesShareFingerprint, type Share } from '../shares/share.ts';
 import { type PreviousRosterEntry, type Roster, type RosterEntry, rosterSchema } from './schema.ts';
 
+/** Older shares are forgotten, so that a roster, also inside a snapshot's manifest, stays small enough to read. */
+const MAX_PREVIOUS_SHARES = 500;
+
 /**
  * Parses a roster; `file` names it in messages.
  * @throws QuorateError `document-invalid`, listing every problem.
@@ -90,7 +93,7 @@ export function createRosterForNewShares(
     generation: roster.generation + 1,
     threshold: options.threshold,
     shares: [...shares],
-    previous: [...(roster.previous ?? []), ...retired],
+    previous: [...(roster.previous ?? []), ...retired].slice(-MAX_PREVIOUS_SHARES),
   };
   renderRoster(next);
   return next;

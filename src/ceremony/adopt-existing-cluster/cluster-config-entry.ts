@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { AuthSettings } from '../../config/auth-methods.ts';
-import type { ClusterConfig } from '../../config/config.ts';
-import { renderYaml } from '../../core/documents/yaml.ts';
+import { type ClusterConfig, configSchema } from '../../config/config.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { appendYaml, hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import type { LocatedPeer } from './locate-peers.ts';
 import { addSchemaComment } from '../../core/documents/editor-schema-link.ts';
@@ -24,8 +24,15 @@ quorate status      shows every peer`;
  * Returns the text of quorate.yaml with the cluster added. Existing text is preserved: only missing peers and settings
  * are added.
  * @param text undefined if the file does not exist yet.
+ * @throws QuorateError `document-invalid` if quorate could not read the new text.
  */
 export function addClusterToConfig(text: string | undefined, entry: ClusterConfigEntry): string {
+  const changed = appendCluster(text, entry);
+  parseYamlDocument(changed, configSchema, { file: 'quorate.yaml, with the cluster added,' });
+  return changed;
+}
+
+function appendCluster(text: string | undefined, entry: ClusterConfigEntry): string {
   const { name, peers, connection, clusterId, roster, auth } = entry;
   const peerEntries = peers.map((peer) => omitUndefined(peer));
   const settings = omitUndefined({ 'cluster-id': clusterId, roster, auth });

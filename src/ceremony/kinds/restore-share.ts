@@ -176,11 +176,12 @@ function decryptBackupStep(script: RestoreMpcShareScript): CeremonyStep {
       findRecordedChecks(run.events, BACKUP_DECRYPTED_CHECK).length > 0 &&
       (script.trial || (await inspectBackup(script, run)).isPresent),
     async run(run) {
-      const target = await inspectBackup(script, run);
       const pieces = new Map<string, Secret>();
       let saltedShare: Uint8Array | undefined;
       try {
-        await collectBackupPassphrasePieces(run, target, pieces);
+        await collectBackupPassphrasePieces(run, await inspectBackup(script, run), pieces);
+        // The node's token may have expired while the custodians submitted their pieces.
+        const target = await inspectBackup(script, run);
         saltedShare = await decryptBackup(target.openpgp, target.signed.manifest, target.shares, [...pieces.values()]);
         if (script.samples !== undefined)
           await openAndRecordSamples(

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { deflateRawSync } from 'node:zlib';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { replaceFile } from '../../core/files/files.ts';
@@ -18,6 +19,8 @@ const POLL_INTERVAL_MS = 250;
 const SIGNATURE_WAIT_MS = 15_000;
 /** A larger record would not fit into a message, or into one entry of the mailbox. */
 const MAX_SENT_RECORD_BYTES = 400 << 10;
+/** Leaves room in the status message for base64 and the largest roster. */
+const MAX_DEFLATED_RECORD_BYTES = 100 << 10;
 
 /** Loads the roster and the record that a completed ceremony sends to its custodians. */
 export async function loadCeremonyResult(folder: string): Promise<CeremonyResult> {
@@ -25,7 +28,10 @@ export async function loadCeremonyResult(folder: string): Promise<CeremonyResult
   const { bytes } = await readRecord(join(folder, RECORD_FILE));
   return omitUndefined({
     roster: existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined,
-    record: bytes.length > MAX_SENT_RECORD_BYTES ? undefined : new TextDecoder().decode(bytes),
+    record:
+      bytes.length > MAX_SENT_RECORD_BYTES || deflateRawSync(bytes).length > MAX_DEFLATED_RECORD_BYTES
+        ? undefined
+        : new TextDecoder().decode(bytes),
   });
 }
 

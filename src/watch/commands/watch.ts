@@ -155,6 +155,9 @@ export const command = defineCommand({
         ...(deferredFindings === undefined ? {} : { isRecorded: deferredFindings.takes }),
         logs,
         stateFile,
+        warn: (message) => {
+          output.warn(message);
+        },
         signal,
         beside: [
           ...[metrics, deferredFindings, expiringKeyRule, alertmanager].flatMap((one) => one?.beside ?? []),

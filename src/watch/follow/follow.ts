@@ -32,6 +32,7 @@ interface FollowOptions extends WatcherOptions {
   /** A log with a `stream` is read from it; `log` is then only its name. */
   readonly logs: readonly (AuditLogSource & { readonly stream?: AsyncIterable<Buffer> })[];
   readonly stateFile: string;
+  readonly warn?: (message: string) => void;
   /** Tasks started after each read of the logs, unless their previous run is still in progress. */
   readonly beside?: readonly WatchBackgroundTask[];
   readonly signal: AbortSignal;
@@ -57,6 +58,7 @@ interface FollowedLog {
 export async function followAuditLogs({
   logs,
   stateFile,
+  warn,
   beside = [],
   signal,
   ...watcherOptions
@@ -81,11 +83,14 @@ export async function followAuditLogs({
   });
   const files = followed.flatMap(({ reader }) => (reader instanceof LogFileFollower ? [reader] : []));
   let savedAt = 0;
+  let wasSaved = true;
   const save = async (): Promise<void> => {
     unsaved.alerts = false;
     savedAt = Date.now();
     const positions = Object.fromEntries(files.map((file) => [file.path, file.save()]));
-    await writeWatchState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
+    const isSaved = await writeWatchState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
+    if (wasSaved && !isSaved) warn?.('the state is too large to save, so a restart may repeat alerts');
+    wasSaved = isSaved;
   };
   const startBackgroundTasks = (now: number): void => {
     for (const task of beside.filter((one) => !running.has(one))) {

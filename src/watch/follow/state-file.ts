@@ -43,9 +43,12 @@ export async function readWatchState(file: string): Promise<State | undefined> {
  * Replaces the state file atomically, so that a crash leaves the old or the new state. Keeps the old state while the new
  * one is too large to read, as with many huge pending requests: an error would let a client stop the monitoring, whereas
  * the old state only makes a restart read entries again.
+ * @returns whether the state was written.
  * @throws as files do.
  */
-export async function writeWatchState(file: string, state: State): Promise<void> {
+export async function writeWatchState(file: string, state: State): Promise<boolean> {
   const text = JSON.stringify({ version: 1, ...state });
-  if (Buffer.byteLength(text) <= MAX_STATE_BYTES) await replaceFile(file, text);
+  if (Buffer.byteLength(text) > MAX_STATE_BYTES) return false;
+  await replaceFile(file, text);
+  return true;
 }

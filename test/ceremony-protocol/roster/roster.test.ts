@@ -45,6 +45,25 @@ describe('the file', () => {
     expect(renderRoster(parseRoster(text, 'roster.yaml'))).toBe(text);
   });
 
+  test('stays readable through any number of rotations, by forgetting the oldest shares', () => {
+    const createEntries = (generation: number) =>
+      [0, 1, 2].map((number) => ({
+        ...entry(number, 2),
+        fingerprint: {
+          ...entry(number, 2).fingerprint,
+          sha256: (3 * generation + number).toString(16).padStart(64, '0'),
+        },
+      }));
+    const previous = Array.from({ length: 166 }, (_, index) =>
+      createEntries(index).map(({ holder, x, fingerprint }) => ({ generation: index + 1, holder, x, fingerprint })),
+    ).flat();
+    const roster = createRosterForNewShares({ ...sampleRoster(), generation: 167, previous }, createEntries(200), {
+      threshold: 2,
+    });
+    const read = parseRoster(renderRoster(roster), 'roster.yaml');
+    expect([read.previous?.length, read.previous?.at(-1)?.generation]).toEqual([500, 167]);
+  });
+
   test('has an x that is all digits in quotes, which YAML would take for a number', () => {
     expect(renderRoster(sampleRoster())).toContain('x: "10"');
     expect(codeOf(() => parseRoster(renderRoster(sampleRoster()).replace('x: "10"', 'x: 10'), 'r'))).toBe(

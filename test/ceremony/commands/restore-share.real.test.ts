@@ -1,5 +1,6 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { expectNothingOf, handIn } from '../../support/remote-custodians.ts';
@@ -291,6 +292,22 @@ describe('shares restore --remote', () => {
     for (const name of ['Bert', 'Cora']) await give(wallet, name, invitation);
     await succeed(restoring.ended);
     await expectRestored(made);
+  });
+
+  it("outlasts the node's token", async () => {
+    const { storage, nodes } = await custodians.plan();
+    const wallet = await createWallet();
+    await wallet.setUp({ nodes });
+    const shares = await wallet.commit();
+    await wallet.loseEpochKey('north', 1);
+    await wallet.asRoot('north', 'POST', `auth/approle/role/${wallet.name}-north`, { token_ttl: 5, token_max_ttl: 5 });
+    const restoring = start(wallet, restoreWords(wallet, await findBackup(storage, 'north', 1)));
+    const invitation = await waitForInvitation(wallet.path('handover'));
+    await give(wallet, 'Bert', invitation);
+    await setTimeout(6000);
+    await give(wallet, 'Cora', invitation);
+    await succeed(restoring.ended);
+    expect((await wallet.bootShare('north')).share).toBe(shares.north);
   });
 
   it("gets no piece for an invitation that the custodian's pinned key did not sign", async () => {

@@ -90,7 +90,7 @@ function chooseSource(
   if (isWalletRetired(state)) {
     return {
       problem: 'it is retired, so nothing is restored',
-      fix: `As an operator, complete the retirement: quorate shares retire ${name}`,
+      fix: `As an administrator, complete the retirement: quorate shares retire ${name} --finish --lost ${node}`,
     };
   }
   if (epochs.get(committed)?.members.includes(node) === false) {
