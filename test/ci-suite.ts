@@ -37,6 +37,9 @@ export const SAMPLED = listRealFiles(
   'ceremony/commands/emergencies',
   'ceremony/commands/interrupted',
   'ceremony/commands/offline-share-proof',
+  'ceremony/commands/recover-node-custodians',
+  'ceremony/commands/recover-node-hsm',
+  'ceremony/commands/restore-keyring',
   'ceremony/commands/snapshot/in-place',
   'ceremony/commands/unseal-pipe',
   'ceremony/commands/unseal-terminal',
@@ -74,7 +77,9 @@ export const SAMPLED = listRealFiles(
   'wallet/commands/shares/interrupted-refresh',
   'wallet/commands/shares/put',
   'wallet/commands/shares/setup-leftovers',
+  'wallet/model/resharing-and-keyrings',
   'wallet/programs/programs',
+  'wallet/programs/reshare',
   'watch/commands/ordinary-day',
 );
 

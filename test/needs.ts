@@ -77,6 +77,7 @@ export const NEEDS_BY_PATH: readonly (readonly [paths: readonly string[], ...Nee
   ],
   [['core/programs/', 'core/openpgp/', 'separation/', 'canary-wallet.'], 'gnupg', 'ssh'],
   [['put.', 'backup.', 'replace-key.'].map((name) => `wallet/commands/shares/${name}`), 'gnupg', 'ssh'],
+  [['wallet/commands/keyring/', 'wallet/commands/node/token.', 'wallet/library/descriptor.'], 'gnupg', 'ssh'],
   [['custodian/commands/init.', 'released/d52d2e56.'], 'age'],
   [
     ['hsm/', 'released/written.', 'rehearsal/rehearse-auto-unseal.', 'rehearsal/commands/rehearse.'],

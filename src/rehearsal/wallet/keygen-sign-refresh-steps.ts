@@ -44,7 +44,7 @@ export interface WalletSignature {
 }
 
 /** @returns the node's new signing key. */
-async function rehearseMpcNodeEnrollment(
+export async function rehearseMpcNodeEnrollment(
   { transcript }: WalletScenarioContext,
   { name }: RehearsalMpcNode,
 ): Promise<string> {

@@ -15,6 +15,7 @@ import {
   REHEARSAL_KEYRING_NAME,
 } from './constants.ts';
 import { buildSignCommand, buildSignerFlags, buildGnupgHomeEnvPrefix } from './build-shell-commands.ts';
+import { rehearseMpcNodeEnrollment } from './keygen-sign-refresh-steps.ts';
 import type { PlatformNodes } from './platform-nodes.ts';
 import type { WalletScenarioContext } from './scenario-state.ts';
 import { createCancelledError } from '../scenario/shell.ts';
@@ -51,6 +52,12 @@ export async function simulateMpcNodeLoss(
   transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
 }
 
+export async function prepareNewMpcNodeMachine(context: WalletScenarioContext): Promise<void> {
+  const { name } = MPC_NODE_TO_DESTROY_AND_RESTORE;
+  context.transcript.beginStep('replace-key', `Create a signing key on the new machine of ${name}`);
+  await rehearseMpcNodeEnrollment(context, MPC_NODE_TO_DESTROY_AND_RESTORE);
+}
+
 /** @returns the folder of the ceremony's record, relative to the rehearsal's. */
 export async function rehearseMpcNodeRecovery(context: WalletScenarioContext): Promise<string> {
   const { directory, transcript } = context;
@@ -67,7 +74,7 @@ export async function rehearseMpcNodeRecovery(context: WalletScenarioContext): P
     transcript.run(name, `quorate node recover --node ${name} --home ${name} ${options}`),
     handOverPieces(context),
   ]);
-  transcript.note(`The new ${name} has a new signing key and new SecretIDs. Those of the lost machine are revoked.`);
+  transcript.note(`quorate.yaml names the new signing key of ${name}. The lost machine's SecretIDs are revoked.`);
   const record = (await readdir(records)).find((one) => !earlierRecords.includes(one)) ?? '';
   return join(WALLET_REHEARSAL_FOLDERS.records, record);
 }

@@ -20,6 +20,7 @@ import {
 import { suggestWalletCommands } from './suggested-commands.ts';
 import {
   simulateMpcNodeLoss,
+  prepareNewMpcNodeMachine,
   rehearseMpcNodeRecovery,
   signAndVerifyRestoreCeremonyRecord,
 } from './lost-mpc-node-recovery-steps.ts';
@@ -127,6 +128,7 @@ async function runSteps(
   await rotateKeyring(context, platform);
   await rehearseKeyringTrialRestore(context, platform);
   await simulateMpcNodeLoss(context, platform);
+  await prepareNewMpcNodeMachine(context);
   const record = await rehearseMpcNodeRecovery(context);
   const recordVerified = await signAndVerifyRestoreCeremonyRecord(context, record);
   const secondSignature = await signMessage(

@@ -42,12 +42,13 @@ export function planResharing(wallet: Wallet, collected: Collected, request: Res
   assertWalletInUse(pinned, walletState);
   const latest = getLatestNodeSet(pinned);
   const current = walletState.epochs.get(walletState.committed);
-  assertStoresRead(collected, [...latest.nodes, ...(current?.members ?? [])], request.lost);
+  assertStoresRead(collected, current?.members ?? latest.nodes, request.lost);
   if (current === undefined) throw nothingToReshareError(wallet);
   const held = { threshold: current.threshold, nodes: current.members };
   const wanted = { threshold: request.threshold ?? latest.threshold, nodes: request.nodes ?? latest.nodes };
   assertValidTarget(wanted, request.lost);
   if (isSameNodeSet(wanted, latest)) return { sets: [], held, target: latest };
+  assertStoresRead(collected, latest.nodes, request.lost);
   assertNoRefreshInProgress(wallet, walletState, request.lost);
   const usedEpochs = [...walletState.epochs.values()]
     // The numbers that a lost node chose do not count: its thief could choose the highest one.

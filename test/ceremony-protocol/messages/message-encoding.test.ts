@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
@@ -12,10 +13,21 @@ import {
   serialiseCustodianReceiptBody,
   renderCustodianReceipt,
 } from '../../../src/ceremony-protocol/messages/custodian-receipt.ts';
+import {
+  decodePasteableMessage,
+  encodePasteableMessage,
+} from '../../../src/ceremony-protocol/messages/single-line-message-encoding.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation } from '../../ceremony/remote/samples.ts';
 
 const signature = new TextEncoder().encode('-----BEGIN SSH SIGNATURE-----\nAAAA\n-----END SSH SIGNATURE-----\n');
+
+it('refuses to write a message that its receiver would refuse for its size', () => {
+  const largest = 'a'.repeat(1 << 20);
+  expect(decodePasteableMessage('kind', encodePasteableMessage('kind', largest))).toBe(largest);
+  for (const text of [`${largest}a`, randomBytes(200_000).toString('base64')])
+    expect(() => encodePasteableMessage('kind', text)).toThrow('too large to send');
+});
 
 describe('an invitation', () => {
   it('is one line, read back as it was, also when a paste broke it', () => {

@@ -71,10 +71,11 @@ it('restores a lost node and signs again, in few commands, and keeps a wallet th
           ?.slice(1)
           .map((name) => `${by}: ${name}`) ?? [],
     );
-  expect(['customers', 'rotate', 'trial', 'restore'].map((id) => quorateCommandsOf(id))).toEqual([
+  expect(['customers', 'rotate', 'trial', 'replace-key', 'restore'].map((id) => quorateCommandsOf(id))).toEqual([
     ['north: node boot', 'south: node boot'],
     ['north: keyring rotate', 'north: node boot', 'north: keyring destroy'],
     ['north: shares restore'],
+    ['north: shares enroll'],
     ['north: node recover', 'Bert: ceremony join', 'Cora: ceremony join'],
   ]);
   expect(rehearsal.customers.map(({ keyId }) => keyId)).toEqual(['alice', 'bob']);
