@@ -127,11 +127,15 @@ export function requireCommittedShareEpoch(wallet: Wallet, walletState: WalletSt
  * signature late, from a stolen key, after nodes have signed a later epoch instead. A node that signed the later epoch
  * waits for it: both epochs need every node, so honest nodes never diverge. If a threshold of nodes has acknowledged
  * the earlier epoch, one of them is honest and will never sign the later one.
+ *
+ * After a resharing, that threshold may never come: the leaving node need not acknowledge, and a joining node cannot.
+ * Every node then follows the earlier epoch, and keeps it until a later one is confirmed.
  */
 function canSwitchToEpoch(state: MpcNodeLocalState, epochState: ShareEpochState): boolean {
   if (epochState.commit === undefined) return false;
   return (
     epochState.epoch <= state.committed ||
+    epochState.hasFormerMembers ||
     epochState.epoch >= getLastSignedShareEpoch(state) ||
     epochState.acknowledged.size >= epochState.threshold
   );

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parseDocument } from 'yaml';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import type { WalletStatus } from '../../../src/wallet/shares/status.ts';
@@ -10,8 +11,16 @@ import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { type SoftHsm, softHsm } from '../../support/softhsm.ts';
 import { runProgram } from '../library/run-program.ts';
-import { encodeMessage, keygenArgv, type Library, refreshArgv, signArgv, verifySignature } from '../programs/driver.ts';
-import { CUSTODIANS, type NodeName, NODES, type Site } from './site.ts';
+import {
+  encodeMessage,
+  keygenArgv,
+  type Library,
+  refreshArgv,
+  reshareArgv,
+  signArgv,
+  verifySignature,
+} from '../programs/driver.ts';
+import { type AnyNodeName, CUSTODIANS, type NodeName, NODES, type Site } from './site.ts';
 
 export interface WalletOptions {
   /** North gets a dedicated cluster, which the disaster may roll back or destroy. */
@@ -19,6 +28,8 @@ export interface WalletOptions {
   /** North keeps its keys in SoftHSM. */
   readonly hsm?: boolean;
   readonly withoutBackups?: boolean;
+  /** The entry in quorate.yaml is a keyring, for which no key is generated here. */
+  readonly keyring?: boolean;
 }
 
 export type PerNode<T> = Readonly<Record<NodeName, T>>;
@@ -38,7 +49,7 @@ export function assertDone(ended: Ended): Ended {
   return ended;
 }
 
-/** A 2-of-2 wallet and its operators. */
+/** A wallet that starts as 2-of-2, and its operators. */
 export class PlayedWallet {
   readonly name = `w${randomUUID().slice(0, 8)}`;
   readonly site: Site;
@@ -46,6 +57,9 @@ export class PlayedWallet {
   readonly folder: string;
   readonly clusters: Record<NodeName, LiveCluster>;
   readonly hsm: SoftHsm | undefined;
+  /** The nodes that hold the wallet's shares. The last two of them sign. */
+  members: readonly AnyNodeName[] = NODES;
+  #westCluster: LiveCluster | undefined;
   /** The public key as the MPC program printed it in the key generation. quorate has no say in it. */
   #publicKey = '';
 
@@ -65,9 +79,9 @@ export class PlayedWallet {
     await writeFile(wallet.path('pin'), PIN, { mode: 0o600 });
     const token = hsm === undefined ? [] : await wallet.addToken('first');
     const keys = await onAllNodes((node) => wallet.enroll(node, node === 'north' ? token : []));
-    await wallet.#writeConfig(keys, options.withoutBackups !== true);
+    await wallet.#writeConfig(keys, options);
     await wallet.setUp();
-    await wallet.#generateKey();
+    if (options.keyring !== true) await wallet.#generateKey();
     return wallet;
   }
 
@@ -78,6 +92,11 @@ export class PlayedWallet {
   #options(): { readonly cwd: string; readonly env: Record<string, string> } {
     const env = { GNUPGHOME: this.site.gnupg, QUORATE_PIN_FILE: this.path('pin'), ...this.hsm?.env };
     return { cwd: this.folder, env };
+  }
+
+  /** Starts any command as a process. */
+  start(...words: readonly string[]): Running {
+    return startQuorate(words, this.#options());
   }
 
   /** `quorate` saves most start-ups by running the CLI in this process. gpg and SoftHSM need a process's environment. */
@@ -94,13 +113,13 @@ export class PlayedWallet {
   }
 
   /** Runs `quorate shares VERB` on a node. */
-  on(node: NodeName, verb: string, args: readonly string[] = [], input?: string | Uint8Array): Promise<Ended> {
+  on(node: AnyNodeName, verb: string, args: readonly string[] = [], input?: string | Uint8Array): Promise<Ended> {
     return this.#run(verb, ['--node', node, '--home', node, ...args], input);
   }
 
-  boot(node: NodeName, program: readonly string[] = ['true']): Running {
+  boot(node: AnyNodeName, program: readonly string[] = ['true']): Running {
     const args = [this.name, '--node', node, '--home', node, '--wait', '0'];
-    return startQuorate(['node', 'boot', ...args, '--exec', '--', ...program], this.#options());
+    return this.start('node', 'boot', ...args, '--exec', '--', ...program);
   }
 
   async status(): Promise<WalletStatus & { readonly survival: readonly WalletLossTolerance[] }> {
@@ -116,7 +135,7 @@ export class PlayedWallet {
   }
 
   /** @returns the node's public signing key. */
-  async enroll(node: NodeName, args: readonly string[] = []): Promise<string> {
+  async enroll(node: AnyNodeName, args: readonly string[] = []): Promise<string> {
     const { stdout } = assertDone(await this.operator('enroll', '--home', node, ...args, '--format', 'json'));
     return (JSON.parse(stdout) as { signingKey: string }).signingKey;
   }
@@ -135,33 +154,55 @@ export class PlayedWallet {
     this.clusters[node] = next;
   }
 
-  async #writeConfig(keys: PerNode<string>, hasBackups: boolean): Promise<void> {
-    const clusters = await onAllNodes(async (node) => {
-      await writeFile(this.path(`${node}.token`), this.clusters[node].rootToken, { mode: 0o600 });
-      return describeCluster(node, this.clusters[node]);
-    });
-    const nodes = await onAllNodes(async (node) => {
-      const folder = this.path('backups', node);
-      await mkdir(folder, { recursive: true, mode: 0o700 });
-      const custodians = this.site.custodians.filter(({ name }) => CUSTODIANS[node].includes(name));
-      return {
-        'cluster': node,
-        'signing-key': keys[node],
-        'auth': { 'method': 'approle', 'role-id': `${this.name}-${node}`, 'secret-id-file': `${node}.secret-id` },
-        'role': { 'method': 'approle', 'secret-id-uses': 0 },
-        ...(hasBackups && { backup: { threshold: 2, custodians, copies: [{ folder, region: 'archive' }] } }),
-      };
-    });
-    const wallets = { [this.name]: { threshold: 2, nodes } };
+  /** Gives west a cluster, a signing key and an entry in quorate.yaml. */
+  async addWest(): Promise<void> {
+    this.#westCluster = await this.site.startCluster();
+    const config = parseDocument(await readFile(this.path('quorate.yaml'), 'utf8'));
+    config.setIn(['clusters', 'west'], await this.#prepareCluster('west', this.#westCluster));
+    config.setIn(
+      ['wallets', this.name, 'nodes', 'west'],
+      await this.#prepareNode('west', await this.enroll('west'), true),
+    );
+    await writeFile(this.path('quorate.yaml'), config.toString());
+  }
+
+  /** Stops the clusters that only this wallet uses. */
+  async close(): Promise<void> {
+    await this.#westCluster?.cluster.stop();
+    if (this.clusters.north !== this.site.clusters.north) await this.clusters.north.cluster.stop();
+  }
+
+  async #writeConfig(keys: PerNode<string>, { withoutBackups, keyring }: WalletOptions): Promise<void> {
+    const clusters = await onAllNodes((node) => this.#prepareCluster(node, this.clusters[node]));
+    const nodes = await onAllNodes((node) => this.#prepareNode(node, keys[node], withoutBackups !== true));
+    const wallets = { [this.name]: { ...(keyring === true && { kind: 'keyring' }), threshold: 2, nodes } };
     await writeFile(this.path('quorate.yaml'), renderYaml({ clusters, wallets }));
   }
 
-  #newRun(): { readonly mailbox: string; readonly timeoutSeconds: number } {
+  async #prepareCluster(node: AnyNodeName, cluster: LiveCluster): Promise<object> {
+    await writeFile(this.path(`${node}.token`), cluster.rootToken, { mode: 0o600 });
+    return describeCluster(node, cluster);
+  }
+
+  async #prepareNode(node: AnyNodeName, key: string, hasBackup: boolean): Promise<object> {
+    const folder = this.path('backups', node);
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    const custodians = this.site.custodians.filter(({ name }) => CUSTODIANS[node].includes(name));
+    return {
+      'cluster': node,
+      'signing-key': key,
+      'auth': { 'method': 'approle', 'role-id': `${this.name}-${node}`, 'secret-id-file': `${node}.secret-id` },
+      'role': { 'method': 'approle', 'secret-id-uses': 0 },
+      ...(hasBackup && { backup: { threshold: 2, custodians, copies: [{ folder, region: 'archive' }] } }),
+    };
+  }
+
+  newRun(): { readonly mailbox: string; readonly timeoutSeconds: number } {
     return { mailbox: this.path(`mailbox-${randomUUID()}`), timeoutSeconds: TIMEOUT_SECONDS };
   }
 
   async #generateKey(): Promise<void> {
-    const run = { ...this.#newRun(), nodes: NODES, threshold: 2 };
+    const run = { ...this.newRun(), nodes: NODES, threshold: 2 };
     const documents = await onAllNodes(
       async (node) => assertDone(await runProgram(keygenArgv(this.library, { ...run, node }))).stdout,
     );
@@ -169,20 +210,35 @@ export class PlayedWallet {
     await this.commit((node) => this.on(node, 'put', ['--from-json', ...WAIT], documents[node]));
   }
 
-  /** Boots both nodes into the MPC program. When one fails, the other is stopped so that it does not wait for it. */
-  async #runNodes(program: readonly string[]): Promise<PerNode<Ended>> {
-    const running = { north: this.boot('north', program), south: this.boot('south', program) };
-    return onAllNodes(async (node) => {
-      const ended = await running[node].ended;
-      if (ended.status !== 0) for (const { child } of Object.values(running)) child.kill('SIGKILL');
-      return ended;
-    });
+  /** Boots nodes into the MPC program. When one fails, the others are stopped so that they do not wait for it. */
+  #runNodes(nodes: readonly AnyNodeName[], program: readonly string[]): Promise<Ended[]> {
+    const running = nodes.map((node) => this.boot(node, program));
+    return Promise.all(
+      running.map(async (one) => {
+        const ended = await one.ended;
+        if (ended.status !== 0) for (const { child } of running) child.kill('SIGKILL');
+        return ended;
+      }),
+    );
   }
 
   /** Runs the MPC program's refresh, and returns the share documents without storing them. */
   async runRefreshProtocol(): Promise<PerNode<string>> {
-    const ended = await this.#runNodes(refreshArgv(this.library, this.#newRun()));
-    return { north: assertDone(ended.north).stdout, south: assertDone(ended.south).stdout };
+    const ended = await this.#runNodes(NODES, refreshArgv(this.library, this.newRun()));
+    const [north = '', south = ''] = ended.map((one) => assertDone(one).stdout);
+    return { north, south };
+  }
+
+  /** Runs the FROST program's resharing to `members`, and returns the share documents without storing them. */
+  async runReshareProtocol(dealers: readonly AnyNodeName[]): Promise<ReadonlyMap<AnyNodeName, string>> {
+    const run = { ...this.newRun(), dealers, nodes: this.members, threshold: 2 };
+    const documents = [...new Set([...dealers, ...this.members])].map(async (node) => {
+      const ended = dealers.includes(node)
+        ? this.boot(node, reshareArgv(run)).ended
+        : runProgram(reshareArgv({ ...run, joining: { node, publicKey: this.#publicKey } }));
+      return [node, assertDone(await ended).stdout] as const;
+    });
+    return new Map(await Promise.all(documents));
   }
 
   /** Runs a command that stages the next epoch on both nodes, while an operator copies their statements. */
@@ -218,7 +274,7 @@ export class PlayedWallet {
   }
 
   /** @returns the folder of the node's backup of an epoch, if there is one. */
-  async findBackup(node: NodeName, epoch: number): Promise<string | undefined> {
+  async findBackup(node: AnyNodeName, epoch: number): Promise<string | undefined> {
     const name = (await readdir(this.path('backups', node))).find((one) => one.includes(`-epoch-${epoch}-`));
     return name && this.path('backups', node, name);
   }
@@ -227,14 +283,22 @@ export class PlayedWallet {
   async restore(node: NodeName, epoch: number, ...args: readonly string[]): Promise<Ended> {
     const backup = await this.findBackup(node, epoch);
     assert.ok(backup, `${node} has no backup of epoch ${epoch}`);
-    const pieces = CUSTODIANS[node].slice(1).flatMap((name) => ['--share-file', join(backup, 'pieces', `${name}.pgp`)]);
-    return this.on(node, 'restore', ['--backup', backup, ...pieces, ...args]);
+    return this.on(node, 'restore', ['--backup', backup, ...listPieceOptions(node, backup), ...args]);
   }
 
   /** @returns the signature in hexadecimal, or undefined if a node failed. */
   async sign(message: string): Promise<string | undefined> {
-    const { north, south } = await this.#runNodes(signArgv(this.library, message, this.#newRun()));
-    return north.status === 0 && south.status === 0 ? north.stdout.trim() : undefined;
+    const signers = this.members.slice(-2);
+    const ended = await this.#runNodes(signers, signArgv(this.library, message, { ...this.newRun(), signers }));
+    return ended.every(({ status }) => status === 0) ? ended[0]?.stdout.trim() : undefined;
+  }
+
+  /** A recovery is complete when the new epoch is backed up, and no earlier one is kept. */
+  async assertHealthy(): Promise<void> {
+    const { settled, kept } = await this.status();
+    assert.deepEqual({ settled, kept }, { settled: true, kept: undefined });
+    assertDone(await this.operator('verify'));
+    await Promise.all(this.members.map((node) => this.on(node, 'verify').then(assertDone)));
   }
 
   /** Whether the nodes sign a new message so that OpenSSL accepts it under the public key of the key generation. */
@@ -245,7 +309,12 @@ export class PlayedWallet {
   }
 }
 
-function describeCluster(node: NodeName, { cluster }: LiveCluster) {
+/** Returns the options that submit the pieces of two of the node's three custodians. */
+export function listPieceOptions(node: NodeName, backup: string): string[] {
+  return CUSTODIANS[node].slice(1).flatMap((name) => ['--share-file', join(backup, 'pieces', `${name}.pgp`)]);
+}
+
+function describeCluster(node: AnyNodeName, { cluster }: LiveCluster) {
   return {
     ca: cluster.caFile,
     auth: { method: 'token-file', file: `${node}.token` },

@@ -16,7 +16,7 @@ const offset = FLAVOUR === 'vault' ? 1 : 0;
 
 describe.concurrent('a 2-of-2 wallet', { timeout: 1_200_000 }, () => {
   for (const [index, disaster] of sample(`disasters on ${SERVER}`, DISASTERS, 2).entries()) {
-    const library = TESTED_LIBRARIES[(index + offset) % TESTED_LIBRARIES.length]!;
+    const library = disaster.needsFrost ? 'frost' : TESTED_LIBRARIES[(index + offset) % TESTED_LIBRARIES.length]!;
     it(`signs again after the disaster "${disaster.name}", with ${library}`, async ({ expect }) => {
       expect(await playDisaster(site, library, disaster)).toEqual({ signs: true });
     });

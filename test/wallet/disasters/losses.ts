@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { assertCannotSign, assertCommitted, assertFailed, assertPrinted } from './checks.ts';
 import { assertDone, onAllNodes, type PlayedWallet } from './disaster-wallet.ts';
-import { takeSnapshot } from './site.ts';
+import { type AnyNodeName, takeSnapshot } from './site.ts';
 
 /* The disasters in which north loses keys or its store. Each starts at epoch 1. */
 
 /** The secret id is on the node's disk too. */
-async function destroyDisk(wallet: PlayedWallet): Promise<void> {
-  await rm(wallet.path('north'), { recursive: true });
-  await rm(wallet.path('north.secret-id'));
+export async function destroyDisk(wallet: PlayedWallet, node: AnyNodeName = 'north'): Promise<void> {
+  await rm(wallet.path(node), { recursive: true });
+  await rm(wallet.path(`${node}.secret-id`));
 }
 
 /** Enrolls north again, pins its new key, and updates the stores as `replace-key` says. */

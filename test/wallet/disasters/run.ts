@@ -16,8 +16,8 @@ const CONCURRENT_DISASTERS = 3;
 
 const USAGE = `npm run faults:shares -- [OPTIONS]
 
-Plays disasters on 2-of-2 wallets, and then strikes every request of a refresh. Exits with 1 if a wallet is lost, or a
-check fails.
+Plays disasters on wallets and keyrings, and then strikes every request of a refresh. Exits with 1 if a wallet is lost,
+or a check fails.
 
   --server NAME   ${SERVERS.join(' or ')} (default: both)
   --library NAME  can be repeated: frost (default), or dkls, which installs a library for non-commercial use only
@@ -48,7 +48,11 @@ async function playOn(
   libraries: readonly Library[],
   disasters: readonly Disaster[],
 ): Promise<Trial[]> {
-  const queue = disasters.flatMap((disaster) => libraries.map((library) => ({ disaster, library })));
+  const queue = disasters.flatMap((disaster) =>
+    libraries
+      .filter((library) => library === 'frost' || !disaster.needsFrost)
+      .map((library) => ({ disaster, library })),
+  );
   const trials: Trial[] = [];
   try {
     const site = await createSite(server);
@@ -84,7 +88,7 @@ function printTable(trials: readonly Trial[]): void {
   const printRow = (cells: readonly string[]): void => {
     console.log(
       cells
-        .map((cell) => cell.padEnd(21))
+        .map((cell) => cell.padEnd(22))
         .join('')
         .trimEnd(),
     );
@@ -92,8 +96,9 @@ function printTable(trials: readonly Trial[]): void {
   printRow(['disaster', ...columns]);
   for (const disaster of ALL) {
     const row = trials.filter((one) => one.disaster === disaster);
-    const sorted = columns.flatMap((column) => row.filter((one) => columnOf(one) === column));
-    if (sorted.length > 0) printRow([disaster.name, ...sorted.map(describeOutcome)]);
+    const cells = columns.map((column) => row.find((one) => columnOf(one) === column));
+    if (row.length > 0)
+      printRow([disaster.name, ...cells.map((one) => (one === undefined ? '-' : describeOutcome(one)))]);
   }
 }
 

@@ -10,10 +10,13 @@ import { waitUntil } from '../../support/wait.ts';
 
 export const NODES = ['north', 'south'] as const;
 export type NodeName = (typeof NODES)[number];
+/** West joins a wallet in a resharing. */
+export type AnyNodeName = NodeName | 'west';
 
-export const CUSTODIANS: Readonly<Record<NodeName, readonly string[]>> = {
+export const CUSTODIANS: Readonly<Record<AnyNodeName, readonly string[]>> = {
   north: ['anna', 'bert', 'cora'],
   south: ['dora', 'emil', 'finn'],
+  west: ['gina', 'hugo', 'ines'],
 };
 
 interface Custodian {

@@ -109,3 +109,20 @@ it("keeps an epoch that a leaving node's late signature committed, until the new
   await settle();
   expect(all.map(listKeys)).toEqual([[], [3], [], [3]]);
 });
+
+it('goes on after a late signature that only some of the new nodes have followed', async () => {
+  const { all, east, north, south, west, pin, put, step, settle } = await createWallet();
+  await put([east, north, south], 'second');
+  for (const node of [north, south]) await step(node);
+  const wallet = pin(all, { firstEpoch: 3, threshold: 2, nodes: ['north', 'south', 'west'] });
+  const nodes = [north, south, west];
+  await put(nodes, 'third');
+  await step(north);
+  const [record = ''] = computeWalletState(wallet, north.disk.statements).epochs.get(2)?.votes.get('north') ?? [];
+  await publishShareStatusStatement(east.over(), 'commit', record);
+  await step(south);
+  await settle(nodes);
+  await put(nodes, 'fourth');
+  await settle(nodes);
+  expect(nodes.map(listKeys)).toEqual([[4], [4], [4]]);
+});
