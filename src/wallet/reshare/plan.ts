@@ -112,12 +112,15 @@ export function assertStoresRead({ storeErrors }: Collected, nodes: readonly str
   }
 }
 
-/** A refresh that a node has signed could still be committed by nodes that have the old quorate.yaml. */
+/**
+ * A refresh that a node has signed could still be committed by nodes that have the old quorate.yaml. A lost node's
+ * signature does not count: its thief could sign any number of epochs.
+ */
 function assertNoRefreshInProgress(wallet: Wallet, { epochs, committed }: WalletState, lost: readonly string[]): void {
   const open = [...epochs.values()].find(
     (one) =>
       one.epoch > committed &&
-      one.votes.size > 0 &&
+      [...one.votes.keys()].some((node) => !lost.includes(node)) &&
       !hasRefreshFailed(one) &&
       !lost.some((node) => one.members.includes(node) && !one.votes.has(node)),
   );

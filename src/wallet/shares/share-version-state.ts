@@ -659,9 +659,16 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
   const committedEnvelopes = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));
+  const undisputed = [...draft.stagings.values()].flatMap((stagings) =>
+    stagings.size === 1 ? [...stagings.values()] : [],
+  );
   for (const [node, stagings] of draft.stagings) {
     const candidates = [...stagings.values()];
-    const staged = candidates.find(({ envelope }) => envelope === committedEnvelopes.get(node)) ?? candidates[0];
+    const committed = candidates.filter(({ envelope }) => envelope === committedEnvelopes.get(node));
+    // A stolen key can claim another header for the committed envelope. That must not block a restore or a joining node.
+    const fitting =
+      committed.length > 1 ? committed.find(({ header }) => fitsOtherShares(header, undisputed)) : undefined;
+    const staged = fitting ?? committed[0] ?? candidates[0];
     if (staged !== undefined) draft.staged.set(node, staged);
   }
   // Nodes with the old quorate.yaml may have committed shares of the old threshold under the new set's number.
@@ -672,6 +679,11 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     const hasSignedSeveral = [draft.stagings, draft.votes].some((signed) => (signed.get(node)?.size ?? 0) > 1);
     if (hasSignedSeveral || (draft.abandoned.has(node) && draft.votes.has(node))) draft.contradicted.add(node);
   }
+}
+
+function fitsOtherShares(header: ShareHeader, others: readonly Staged[]): boolean {
+  const fields = serialiseCommonShareFields(header);
+  return others.every((one) => serialiseCommonShareFields(one.header) === fields && one.header.index !== header.index);
 }
 
 function epochConflictError(

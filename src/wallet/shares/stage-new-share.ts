@@ -211,7 +211,9 @@ export async function stageShareUnderLock(wallet: Wallet, node: MpcNode, newShar
   const verify = wallet.verifier?.readsShare === true ? node.verify : undefined;
   await verify?.([header], { node: node.name, share: newShare.share });
   await leaveLostEpoch(wallet, node, localState, view);
-  if (newShare.epoch === undefined) assertNoOpenVote(wallet, node, localState, view, epoch);
+  // A keyring has no other node that could finish or abandon an epoch that its store has lost.
+  if (newShare.epoch === undefined && wallet.kind !== 'keyring')
+    assertNoOpenVote(wallet, node, localState, view, epoch);
   await storeShare(wallet, node, view, header, newShare.share);
   // Abandon only after storing, so that a node that sees the abandonment also sees the epoch to move its share to.
   if (newShare.epoch === undefined) await abandonEarlierAttempts(wallet, node, view, epoch);

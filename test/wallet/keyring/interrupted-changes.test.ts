@@ -101,4 +101,20 @@ describe('a keyring whose change was interrupted before its backup', () => {
     await settle();
     expect((await boot()).header.versions).toMatchObject([{ version: 1 }, { version: 2 }]);
   });
+
+  it('goes back again if the store loses the signed attempt', async () => {
+    const { wallet, node, disk, addKey, commitWithoutBackup, boot, settle, goBack } = createKeyringNode();
+    await addKey(true);
+    await commitWithoutBackup(false);
+    await boot();
+    disk.keys.clear();
+    await settle();
+    const { statements, envelopes } = disk;
+    await goBack(1);
+    expect(await runNextRefreshStep(wallet, node)).toEqual({ did: 'signed', epoch: 3 });
+    Object.assign(disk, { statements, envelopes });
+    expect(await goBack(1)).toBe(4);
+    await settle();
+    expect(await boot()).toMatchObject({ epoch: 4, isBackedUp: true });
+  });
 });

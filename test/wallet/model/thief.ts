@@ -12,7 +12,7 @@ import { HASH, type Platform, TIME } from './platform.ts';
 import type { Random } from './random.ts';
 
 /**
- * Signs a statement about any epoch near the committed one with a leaving node's key, and writes it to that node's store.
+ * Signs a statement about any epoch near the committed one with a leaving node's key, and puts it first in that node's store.
  * @returns its description.
  */
 export async function forgeStatement(platform: Platform, random: Random, node: string, key: string): Promise<string> {
@@ -24,12 +24,18 @@ export async function forgeStatement(platform: Platform, random: Random, node: s
   const [vote] = [...(state?.votes.values() ?? [])].flatMap((texts) => [...texts]);
   const [model] = (state?.staged.size ? state : epochs.get(committed))?.staged.values() ?? [];
   const header = { ...model?.header, node, epoch, index: 99, ...(random.chance(0.3) && { from: 1 }) };
+  const own = state?.staged.get(node);
+  const disguised = own && {
+    ...own,
+    header: { ...own.header, ...random.pick([{ commitment: ['bb'] }, { index: 1 }]) },
+  };
   const otherRecord = { ...subject, previous: committed, staged: [{ node, envelope: HASH }] };
   const choices: readonly (readonly [ShareStatusStatementType, object])[] = [
     ['commit', vote === undefined ? otherRecord : (JSON.parse(vote) as object)],
     ['commit', vote === undefined ? otherRecord : (JSON.parse(vote) as object)],
     ['commit', otherRecord],
     ...(model === undefined ? [] : [['staged', { header, envelope: HASH }] as const]),
+    ...(disguised === undefined ? [] : [['staged', disguised] as const, ['staged', disguised] as const]),
     ['abandoned', subject],
     ['retired', subject],
     ['acknowledged', { ...subject, commit }],
@@ -43,8 +49,8 @@ export async function forgeStatement(platform: Platform, random: Random, node: s
   const text = serialiseNodeStatement<typeof format.schema>(format, fields as never);
   const disk = platform.disk(node);
   disk.statements = [
-    ...disk.statements,
     { kind, ...(await signNodeStatement(format.format, text, node, signerFor(key))) },
+    ...disk.statements,
   ];
   if (kind === 'closed' && state?.members.includes(node) === true) platform.noteDecision(node, epoch);
   return `${kind} ${epoch}`;
