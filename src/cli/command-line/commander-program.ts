@@ -1,4 +1,4 @@
-import { Command as Program, Option } from 'commander';
+import { Command as Program, Help, Option } from 'commander';
 import {
   type Command,
   COMMON_OPTIONS,
@@ -42,7 +42,12 @@ export function buildCommanderProgram(
       getErrHelpWidth: () => (hooks.help.isTTY ? hooks.help.columns : 80),
       outputError: () => undefined,
     })
-    .configureHelp({ subcommandTerm: (subcommand) => subcommand.name() })
+    .configureHelp({
+      subcommandTerm: (subcommand) => subcommand.name(),
+      // The first page lists the help command, so it omits --help.
+      visibleOptions: (command) =>
+        new Help().visibleOptions(command).filter(({ long }) => command !== program || long !== '--help'),
+    })
     .commandsGroup('Other:')
     .helpCommand('help [command...]', 'Show help for a command');
   addCommonOptions(program);

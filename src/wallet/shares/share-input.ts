@@ -74,7 +74,7 @@ export function parseMpcRunId(value: unknown, createError = usageError): string 
   throw createError('the MPC protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
-export function parseChainCode(value: unknown, createError = usageError): string {
+function parseChainCode(value: unknown, createError = usageError): string {
   const hex = typeof value === 'string' ? normaliseHex(value) : undefined;
   if (hex?.length === 64) return hex;
   throw createError(`${createError === usageError ? 'chain-code' : 'chainCode'} must have 32 bytes, in hexadecimal`);

@@ -9,7 +9,6 @@ import { decodeText } from '../../../core/text-encoding.ts';
 import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
   MAX_KEY_SHARE_JSON_BYTES,
-  parseChainCode,
   parseCommitment,
   parseShareIndex,
   parseMpcRunId,
@@ -49,10 +48,6 @@ const options = {
   'run': {
     value: 'RUN',
     description: 'id of the MPC protocol run; shares from different runs are never committed together',
-  },
-  'chain-code': {
-    value: 'HEX',
-    description: "the key's BIP 32 chain code, 32 bytes (default: that of the current shares)",
   },
   'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
@@ -106,14 +101,15 @@ export const command = defineCommand({
 });
 
 function parseShareMetadata(values: Values): ShareMetadata {
-  const { scheme, index, commitment, run, 'chain-code': chainCode } = values;
+  const { scheme, index, commitment, run } = values;
   const metadata = {
     scheme: scheme === undefined ? undefined : parseSharingScheme(scheme),
     index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
     run: run === undefined ? undefined : parseMpcRunId(run),
     epoch: parseShareEpoch(values.epoch),
-    chainCode: chainCode === undefined ? undefined : parseChainCode(chainCode),
+    // No option takes a chain code: a share of 32 bytes given there by mistake would be published.
+    chainCode: undefined,
   };
   if (values['from-json'] !== true) buildNewShare(metadata, new Uint8Array());
   return metadata;
@@ -152,13 +148,9 @@ function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): Sh
   const mergeField = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
-    throw new QuorateError(
-      'usage',
-      `--${key === 'chainCode' ? 'chain-code' : key} conflicts with the value in the JSON input`,
-      {
-        hint: 'Nothing was stored.',
-      },
-    );
+    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON input`, {
+      hint: 'Nothing was stored.',
+    });
   };
   return {
     scheme: mergeField('scheme'),
@@ -166,7 +158,7 @@ function mergeShareMetadata(options: ShareMetadata, document: ShareMetadata): Sh
     commitment: mergeField('commitment'),
     run: mergeField('run'),
     epoch: mergeField('epoch'),
-    chainCode: mergeField('chainCode'),
+    chainCode: document.chainCode,
   };
 }
 
