@@ -101,4 +101,13 @@ export function assertVersionsUnused(
       `version ${inUse.version} still seals ${formatCount(inUse.records, 'record', 'records')}`,
       'Have the program reseal them, and write a new usage report.',
     );
+  // An imported key seals no record, so a count of sealed records does not show whether a program uses it.
+  const uncounted = live.find(
+    ({ version, imported }) => imported && doomed.includes(version) && report.records[version] === undefined,
+  );
+  if (uncounted !== undefined)
+    throw refuse(
+      `the usage report says nothing about the imported version ${uncounted.version}`,
+      `If no program needs that key any more, add "${uncounted.version}": 0 to the report's records.`,
+    );
 }

@@ -84,8 +84,8 @@ async function openHsmSigner(session: TokenSession): Promise<NodeSigner> {
     return createAlwaysFailingSigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
-          'On a new MPC node, run quorate shares enroll --token. If the signing key is lost, create a new one with that command. ' +
-          'Then have an operator run quorate shares replace-key.',
+          'On a new MPC node, run quorate shares enroll --token. If only the signing key is lost, create a new one with that command. ' +
+          'Then have an operator run quorate shares replace-key. To replace a lost machine, run quorate node recover.',
       }),
     );
   }

@@ -75,8 +75,8 @@ function missingSigningKeyError(home: string): QuorateError {
     `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
     {
       hint:
-        'Check --home. On a new MPC node, run quorate shares enroll. If the signing key is lost, create a new one with that command. ' +
-        'Then have an operator run quorate shares replace-key.',
+        'Check --home. On a new MPC node, run quorate shares enroll. If only the signing key is lost, create a new one with that command. ' +
+        'Then have an operator run quorate shares replace-key. To replace a lost machine, run quorate node recover.',
     },
   );
 }

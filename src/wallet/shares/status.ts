@@ -172,7 +172,7 @@ export function listKvStoreAnomalyWarnings(
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...anomalies.unknownSigners.map((node): WalletStatusWarning => {
-      const text = `${node}'s signed statements do not match its signing key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s signed statements do not match its signing key in quorate.yaml. If the node was recovered, get the new quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];

@@ -26,7 +26,7 @@ function check(doomed: readonly number[], changes: Partial<UsageReport> = {}): v
 describe('a usage report', () => {
   it('frees the versions that seal no record', () => {
     expect(() => {
-      check([2, 5]);
+      check([2, 5], { records: { 4: 9, 5: 0 } });
     }).not.toThrow();
   });
 
@@ -41,6 +41,7 @@ describe('a usage report', () => {
     [/1 record of no version/, [2], { unreadable: 1 }],
     [/3 records of no version/, [2], { records: { 1: 1, 4: 9, 6: 2 } }],
     [/version 5 still seals 1 record/, [2, 5], { records: { 4: 9, 5: 1 } }],
+    [/says nothing about the imported version 5/, [2, 5], {}],
     [/"records" is missing or invalid/, [2], { records: { '02': 1, '4': 9 } }],
     [/"records" is missing or invalid/, [2], { records: { 2: -1, 4: 9 } }],
   ])('is refused: %s', (message, doomed, changes) => {

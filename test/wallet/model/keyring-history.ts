@@ -203,8 +203,9 @@ class KeyringHistory {
   async #destroy(): Promise<void> {
     const keyring = this.#program?.keyring;
     if (keyring === undefined) return;
-    const report = keyring.createUsageReport([...this.#records.values()].map(({ sealed }) => sealed));
+    const counted = keyring.createUsageReport([...this.#records.values()].map(({ sealed }) => sealed));
     const { version } = this.#random.pick(keyring.versions.slice(-3));
+    const report = { ...counted, records: { [version]: 0, ...counted.records } };
     await this.#machine.change((wallet, node) => stageDestruction(wallet, node, [version], { report, by: 'Ann' }));
     this.#reached.add('version destroyed');
   }

@@ -54,6 +54,10 @@ export async function recordNextSteps(
       select(({ nodeConfig }) => nodeConfig.backup?.copies.length === 0),
       (list, name) => [`Renew the backup report of ${list}:`, `quorate shares backup ${name} --node ${node} --to DIR`],
     ),
+    ...forWallets(
+      select(({ isKeyring }) => isKeyring),
+      (list) => [`Restore the program's database for ${list}; quorate has no backup of it.`],
+    ),
     tokenTtls.size === 0
       ? [`Start ${node}, and sign a test message.`]
       : [
@@ -66,7 +70,7 @@ export async function recordNextSteps(
     ...forWallets(
       select(({ isKeyring }) => isKeyring),
       (list, name) => [
-        `Rotate ${list}, have the program reseal its records, and destroy the old versions:`,
+        `Rotate ${list}, have the program reseal its records, replace any imported key, and destroy the old versions:`,
         `quorate keyring rotate ${name} --node ${node}`,
       ],
     ),

@@ -121,7 +121,7 @@ export function checkBackupIsLatest({ target: { name }, committed, uncertainty }
     : failedCheck(
         COMMIT_RECORD_CHECK,
         `${name}: an epoch after the backup's epoch ${committed} may exist, because ${uncertainty}`,
-        `Mount every copy of the backups, and ask the other nodes' operators for their latest epoch. If no later epoch exists, add --accept ${COMMIT_RECORD_CHECK}.`,
+        `Check your login to each cluster, mount every copy of the backups, and ask the other nodes' operators for their latest epoch. If no later epoch exists, add --accept ${COMMIT_RECORD_CHECK}.`,
       );
 }
 

@@ -62,7 +62,7 @@ export const command = defineCommand({
     // An imported key was in use before its import.
     const from = entries.some(({ imported }) => imported) ? undefined : entries[0]?.created;
     const period = from === undefined ? `before ${report.time}` : `between ${from} and ${report.time}`;
-    const warning = `Every backup of ${node.name}'s database that was taken ${period} may need version ${doomed.join(' or ')}. This keyring will no longer open such a backup.`;
+    const warning = `Every backup of ${node.name}'s database that was taken ${period} may need version ${doomed.join(' or ')}. This keyring will no longer open such a backup, and no program will boot with --key-version ${doomed.join(' or ')}.`;
     context.output.warn(warning);
     await requireConfirmation(
       context,

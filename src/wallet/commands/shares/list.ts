@@ -129,7 +129,7 @@ const ADVICE_LABELS: Readonly<Record<WalletStatusWarning['code'], string>> = {
   'attempts-differ': 'the nodes stored shares from different refreshes',
   'nodes-differ': 'the nodes differ from quorate.yaml',
   'resharing': 'a resharing is in progress',
-  'wallet-retired': 'a node has decided to retire it',
+  'wallet-retired': 'retired, or being retired',
   'no-evidence': 'confirmed without a test signature',
 };
 

@@ -135,7 +135,7 @@ async function finish(context: CommandContext, name: string, values: Values): Pr
   context.output.result({ wallet: name, decisions: Object.fromEntries(current.closed), remainingLogins }, () =>
     [
       ...describeRetirement(wallet, current).slice(0, -1),
-      'The signed decisions stay in the KV stores. Keep the previous quorate.yaml: its signing keys verify them.',
+      'The signed decisions stay in the KV stores. The signing keys in the previous version of quorate.yaml verify them.',
     ].flatMap((line) => wrapLines(line)),
   );
   return EXIT.done;
