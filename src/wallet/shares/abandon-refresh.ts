@@ -25,6 +25,7 @@ import {
 } from './stored-share.ts';
 import type { MpcNode, MpcNodeLocalState } from './mpc-node-types.ts';
 import { serialiseNodeStatement } from './sign-and-parse-status-statement.ts';
+import { findEpochToRetire, listUnconfirmedNodes } from './share-retirement-checks.ts';
 import { getNodeSet } from './node-sets.ts';
 
 /**
@@ -106,7 +107,7 @@ export function isRefreshBlockedForNode(epochState: ShareEpochState, node: strin
 
 /**
  * Abandons epochs that cannot be completed, and destroys this node's shares of the failed epochs that the wallet has
- * passed. Only `retireOldShares` destroys committed epochs.
+ * passed. An epoch that a node has signed stays until the committed one is confirmed.
  * @returns the epoch that this call abandoned, if any. Each call abandons at most one.
  */
 export async function discardFailedShareRefreshes(
@@ -123,8 +124,9 @@ export async function discardFailedShareRefreshes(
     if (epoch === walletState.committed || epoch <= previous) continue;
     const epochState = walletState.epochs.get(epoch);
     if (epoch < walletState.committed) {
-      // An epoch whose last signature came late can be committed, and may have replaced `previous`.
-      if (epochState?.commit === undefined) await destroyShareVersion(node, epoch);
+      // A signed epoch may have been in use: its last signature came late, or a rollback has lost that signature.
+      const isKept = (epochState?.votes.size ?? 0) > 0 && awaitsRetirement(wallet, node.name, walletState);
+      if (!isKept) await destroyShareVersion(node, epoch);
       continue;
     }
     if (epochState?.votes.has(node.name) === true || epoch === signed) continue;
@@ -139,6 +141,15 @@ export async function discardFailedShareRefreshes(
     return epoch;
   }
   return undefined;
+}
+
+/** A node without a share of the previous epoch retires nothing, so it waits only for the confirmations. */
+function awaitsRetirement(wallet: Wallet, node: string, walletState: WalletState): boolean {
+  const current = walletState.epochs.get(walletState.committed);
+  if (current === undefined) return false;
+  return (
+    findEpochToRetire(wallet, current, node) !== undefined || listUnconfirmedNodes(walletState, current).length > 0
+  );
 }
 
 /** Reports whether the node has staged the share of this run again, under a later epoch. */
@@ -167,7 +178,9 @@ export function findSignedButUncommittedShareEpoch(
   { committed, decided }: MpcNodeLocalState,
   walletState: WalletState,
 ): number | undefined {
-  if (decided === undefined || decided.decision === 'abandoned' || decided.epoch <= committed) return undefined;
+  if (decided === undefined || decided.decision === 'abandoned') return undefined;
+  // A node that has lost its share of the committed epoch has not saved that epoch.
+  if (decided.epoch <= Math.max(committed, walletState.committed)) return undefined;
   const epochState = walletState.epochs.get(decided.epoch);
   return epochState !== undefined && isRefreshBlockedForNode(epochState, node, committed) ? undefined : decided.epoch;
 }

@@ -348,9 +348,10 @@ describe('a retried refresh', () => {
     await abandonRefreshOrLostShare(wallet, north.over(), 3);
     await settle();
     await move(4);
+    // South has signed epoch 2, which therefore stays until epoch 4 is confirmed.
     expect(held()).toEqual([
-      [1, 4],
-      [1, 4],
+      [1, 2, 4],
+      [1, 2, 4],
     ]);
   });
 });
