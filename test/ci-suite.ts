@@ -77,7 +77,6 @@ export const SAMPLED = listRealFiles(
   'wallet/commands/shares/interrupted-refresh',
   'wallet/commands/shares/put',
   'wallet/commands/shares/setup-leftovers',
-  'wallet/model/resharing-and-keyrings',
   'wallet/programs/programs',
   'wallet/programs/reshare',
   'watch/commands/ordinary-day',
@@ -98,7 +97,8 @@ export const FULL_ONLY = listRealFiles(
   'packaging/git',
   'packaging/platforms',
   'vault/kubernetes/pods',
-  // histories.test.ts plays 220 of these histories in every run.
+  // histories.test.ts plays 490 of these histories in every run.
+  'wallet/model/resharing-and-keyrings',
   'wallet/model/ten-thousand',
 );
 

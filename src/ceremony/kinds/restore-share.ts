@@ -122,7 +122,7 @@ function checkBackupEpoch(
   script: RestoreMpcShareScript,
   { signed, committed, isInStore }: RestoreTarget,
 ): PreflightFinding[] {
-  const { epoch } = signed.manifest.header;
+  const { epoch, versions } = signed.manifest.header;
   if (script['go-back']) {
     return epoch < committed
       ? [
@@ -149,7 +149,10 @@ function checkBackupEpoch(
       ),
     ];
   }
-  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every MPC node's KV store is lost, override this check with --accept.`;
+  const fix =
+    versions === undefined
+      ? `Have an operator run quorate shares refresh ${script.wallet}. If every MPC node's KV store is lost, override this check with --accept.`
+      : "Only its backups show a keyring's latest epoch. If no copy has a later one, add --accept commit-record --reason TEXT.";
   return [
     isInStore
       ? passedCheck('commit-record', `key share epoch ${epoch} is the current one according to the MPC node's KV store`)

@@ -45,13 +45,16 @@ export interface BackupCopy {
 }
 
 /** A backup in a folder, or the reason why it is unusable. */
-type FoundBackup = { readonly folder: string } & ({ readonly backup: ShareBackup } | { readonly problem: string });
+type FoundBackup = { readonly folder: string } & (
+  | { readonly backup: ShareBackup }
+  | { readonly problem: string; readonly hasOtherKeys?: true }
+);
 
 /**
  * Ensures that every folder of the plan holds the backup of a committed epoch, and reads each copy back. Copies an
  * existing backup rather than creating another, and never overwrites or deletes one. If a folder fails, the others
  * still get their copies, and the report is published before the error is thrown, even if it lists no copy.
- * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createShareBackup`.
+ * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, `epoch-stale`, and as `createShareBackup`.
  */
 export async function ensureBackupCopies(
   wallet: Wallet,
@@ -94,6 +97,15 @@ export async function ensureBackupCopies(
     throw error;
   };
   if (targets.length === 0 && failures[0] !== undefined) return reportNoCopy(failures[0]);
+  // A backup would let the program seal under a version number that another key already has.
+  const rival = targets.flatMap(({ found }) => found).find((one) => 'hasOtherKeys' in one);
+  if (rival !== undefined) {
+    return reportNoCopy(
+      new QuorateError('epoch-stale', `${rival.folder} holds other keys for epoch ${epoch.epoch} than ${node.name}`, {
+        hint: "The node's disk and KV store are from an abandoned history. Restore their latest snapshots, or restore that backup to an empty home folder and KV store with quorate node recover.",
+      }),
+    );
+  }
   const [existing] = targets.flatMap(({ found }) => found.filter((one) => 'backup' in one));
   const backup =
     existing?.backup ?? (await createShareBackup(wallet, node, epoch, plan.config, plan).catch(reportNoCopy));
@@ -155,6 +167,8 @@ export async function findBackups(
       const { header, madeFor } = backup.signed.manifest;
       if (commit === epoch.commit && header.node === node && madeFor === hashBackupCustodianList(config))
         found.push({ folder, backup });
+      if (commit !== epoch.commit && header.node === node && wallet.kind === 'keyring')
+        found.push({ folder, problem: 'it holds other keys for this epoch', hasOtherKeys: true });
     } catch (error) {
       rethrowUnexpected(error);
       found.push({ folder, problem: error.message });

@@ -60,6 +60,19 @@ async function setUp() {
       }
     };
   };
+  /** Leaves north's store as a kill between an epoch's commit and its backup does. */
+  const forgetBackupReport = async (epoch: number): Promise<void> => {
+    const path = `mpc/data/${fixture.name}/statements`;
+    const { body } = await fixture.asRoot('north', 'GET', path);
+    const afterCommit = new RegExp(`^(?:backed-up|read-back|confirmed) .*"epoch":${epoch},`);
+    const statements = (JSON.parse(String(at(body, 'data', 'data', 'statements'))) as { text: string }[]).filter(
+      ({ text }) => !afterCommit.test(text),
+    );
+    await fixture.asRoot('north', 'POST', path, {
+      data: { statements: JSON.stringify(statements) },
+      options: { cas: at(body, 'data', 'metadata', 'version') },
+    });
+  };
   const restore = async (epoch: number, ...more: readonly string[]): Promise<Outcome> => {
     const backup = await findBackup(storage, 'north', epoch);
     return fixture.run(
@@ -75,7 +88,20 @@ async function setUp() {
       ),
     );
   };
-  return { fixture, storage, nodes, own, outputs, keyring, boot, load, destroy, snapshotStore, restore };
+  return {
+    fixture,
+    storage,
+    nodes,
+    own,
+    outputs,
+    keyring,
+    boot,
+    load,
+    destroy,
+    snapshotStore,
+    forgetBackupReport,
+    restore,
+  };
 }
 
 describe('a keyring', () => {
@@ -173,7 +199,7 @@ describe('a keyring', () => {
   });
 
   it('withholds a version until its backup has been read back', async () => {
-    const { fixture, storage, keyring, boot, load } = await setUp();
+    const { fixture, storage, keyring, boot, load, forgetBackupReport } = await setUp();
     await succeed(keyring('create'));
     await rename(storage, `${storage}.away`);
     expect((await keyring('rotate')).code).toBe('file-missing');
@@ -182,16 +208,7 @@ describe('a keyring', () => {
     await rename(`${storage}.away`, storage);
     expect((await keyring('rotate')).json).toMatchObject({ version: 2 });
 
-    // The store as a kill between the commit and the backup leaves it.
-    const path = `mpc/data/${fixture.name}/statements`;
-    const { body } = await fixture.asRoot('north', 'GET', path);
-    const statements = (JSON.parse(String(at(body, 'data', 'data', 'statements'))) as { text: string }[]).filter(
-      ({ text }) => !/^(?:backed-up|read-back|confirmed) .*"epoch":2,/.test(text),
-    );
-    await fixture.asRoot('north', 'POST', path, {
-      data: { statements: JSON.stringify(statements) },
-      options: { cas: at(body, 'data', 'metadata', 'version') },
-    });
+    await forgetBackupReport(2);
     expect(await load()).toMatchObject({ current: 1, versions: [{ version: 1 }, { version: 2 }] });
     expect((await boot('north', '--key-version', '2')).code).toBe('backup-missing');
     await succeed(fixture.on('north', 'backup'));
@@ -220,6 +237,32 @@ describe('a keyring', () => {
     expect([restored.current, restored.open('customer-1', record)]).toEqual([2, SHARE]);
     expect((await restore(1, '--go-back')).status).not.toBe(0);
     expect((await keyring('rotate')).json).toMatchObject({ version: 3 });
+  });
+
+  it('never offers a key whose version number another key has taken since', async () => {
+    const { fixture, storage, keyring, load, snapshotStore, forgetBackupReport } = await setUp();
+    const snapshotMachine = async (name: string): Promise<() => Promise<void>> => {
+      const rollBackStore = await snapshotStore();
+      await cp(fixture.path('north'), fixture.path(name), { recursive: true });
+      return async () => {
+        await rollBackStore();
+        await rm(fixture.path('north'), { recursive: true });
+        await rename(fixture.path(name), fixture.path('north'));
+      };
+    };
+    await succeed(keyring('create'));
+    const returnToFirstKey = await snapshotMachine('first');
+    await succeed(keyring('rotate'));
+    await forgetBackupReport(2);
+    await rm(await findBackup(storage, 'north', 2), { recursive: true });
+    const returnToAbandonedKey = await snapshotMachine('abandoned');
+    await returnToFirstKey();
+    expect((await keyring('rotate')).json).toMatchObject({ version: 2 });
+    await returnToAbandonedKey();
+
+    expect((await fixture.on('north', 'backup')).code).toBe('epoch-stale');
+    expect((await keyring('rotate')).status).not.toBe(0);
+    expect((await load()).current).toBe(1);
   });
 
   it('is not created again on an empty node that has backups', async () => {

@@ -168,7 +168,8 @@ describe('key shares of two nodes on two clusters', () => {
     expect((await step('south', '--abandon', '3')).status).toBe(0);
     await carry();
     expect((await step('north')).value).toMatchObject({ did: ['abandoned epoch 3'] });
-    expect(await readdir(join(shared().folder, 'north'))).not.toContain('treasury.epoch-3.key');
+    // South could still sign after a rollback, so the key stays until a later epoch is committed.
+    expect(await readdir(join(shared().folder, 'north'))).toContain('treasury.epoch-3.key');
     expect((await put('south', 3)).status).toBe(5);
     expect((await step('south', '--abandon', '2')).status).toBe(5);
     for (const name of NODES) expect((await put(name, 4)).status).toBe(0);
@@ -177,6 +178,7 @@ describe('key shares of two nodes on two clusters', () => {
       for (const name of NODES) await step(name);
     }
     expect((await carry()).value).toMatchObject({ committed: 4, settled: true });
+    expect(await readdir(join(shared().folder, 'north'))).not.toContain('treasury.epoch-3.key');
   });
 
   it('say when a store has lost the share of the day, though nothing is to do', async () => {
